@@ -13,6 +13,7 @@ BIN = Path(sys.executable).parent
 #: The tools that have complete type annotations. New ones belong here.
 TYPED_TOOLS = (
     "tools/bench/calls.py",
+    "tools/clients/recipes.py",
     "tools/faults/retries",
     "tools/bench/garage_cluster.py",
     "tools/bench/collection.py",

@@ -17,7 +17,7 @@ FOR_USERS = [
 ]  # fmt: skip
 GUIDES = [path for path in FOR_USERS if path.parent.name != "reference" and path.name != "upgrade-notes.md"]
 #: Indexes, and pages that teach no job.
-WITHOUT_COMMANDS = ("README.md", "concepts.md", "versions.md")
+WITHOUT_COMMANDS = ("README.md", "concepts.md")
 
 
 def each(paths: list[Path]) -> pytest.MarkDecorator:
@@ -38,4 +38,6 @@ def test_page_names_no_release(path: Path) -> None:
     assert numbers
     names = [*(rf"(?<![\d.]){re.escape(number)}(?!\.?\d)" for number in numbers), *commits, r"wire\s+version\s+\d"]
     text = path.read_text().replace("stable since 0.2.0", "")  # the README names the first compatible release
+    if path == DOCS / "s3.md":
+        text = text.replace("0.8.0 passed 456", "")  # a result of an outside suite holds for the release that ran it
     assert re.findall("|".join(names), text) == [], "that belongs into reference/upgrade-notes.md"

@@ -15,6 +15,8 @@ from tests.s3.conftest import S3Client, refusal
 from tests.support.commands import FORK_SERVER, ROOT
 from tests.support.managed_node import port_variables, serving
 from tests.support.missing import skip_unless_ci
+from tools.clients import shell
+from tools.clients.recipes import RECIPES, recipe
 
 
 def blocks(page):
@@ -97,7 +99,7 @@ async def test_backup_survives_its_stolen_key(bash, login, tmp_path):
 
 @pytest.mark.usefixtures("_restic")
 async def test_key_of_the_restic_page_cannot_destroy_a_locked_backup(bash, login):
-    set_up, *use = blocks("clients/restic.md")
+    set_up, *use = shell.blocks("restic", "sh")
     lock = "dynafs versioning backup on", "dynafs object-lock backup on --governance 30d --yes"
     output = await bash(set_up, *lock, *use, "echo $AWS_ACCESS_KEY_ID $AWS_SECRET_ACCESS_KEY")
     await check_cannot_destroy(login["AWS_ENDPOINT_URL"], *output.split()[-2:])
@@ -122,9 +124,9 @@ async def test_undo_and_lifecycle_work_in_a_script(bash):
         assert text in output
 
 
-@pytest.mark.parametrize("page", sorted((ROOT / "dynafs/docs/clients").glob("*.md")), ids=lambda page: page.stem)
-def test_client_page_makes_a_key_that_cannot_remove_versions(page):
+@pytest.mark.parametrize("name", RECIPES)
+def test_client_page_makes_a_key_that_cannot_remove_versions(name):
     """Only the provider for Terraform has the job of managing buckets."""
-    granted = {one for rights in re.findall(r"--allow \S+=([a-z,]+)", page.read_text()) for one in rights.split(",")}
-    assert bool(granted) == (page.stem not in ("README", "nginx", "caddy", "haproxy"))
-    assert granted <= ({"create"} if page.stem == "terraform-aws" else {"get", "list", "read", "write"})
+    granted = {one for rights in re.findall(r"--allow \S+=([a-z,]+)", recipe(name)) for one in rights.split(",")}
+    assert granted
+    assert granted <= ({"create"} if name == "terraform-aws" else {"get", "list", "read", "write"})

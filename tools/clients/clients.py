@@ -43,7 +43,8 @@ from tools.clients.programs import (
     terraform_aws,
     versions,
 )
-from tools.clients.shell import PAGES, ClientFailed, Shell, blocks
+from tools.clients.recipes import PAGES
+from tools.clients.shell import ClientFailed, Shell, blocks
 
 #: Each has a tuple CLIENTS.
 PROGRAMS = (

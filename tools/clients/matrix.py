@@ -6,7 +6,8 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from tools.clients.shell import PAGES, ClientFailed, Shell
+from tools.clients.recipes import PAGES
+from tools.clients.shell import ClientFailed, Shell
 
 #: Around what clients and nodes treat differently: records of 64 KiB, slices of 1 MiB, chunks, uploads in parts.
 SIZES = (0, 1, 65535, 65537, 1048575, 1048577, 20_000_001)

@@ -15,14 +15,16 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-PAGES = Path(__file__).parents[2] / "dynafs/docs/clients"
+from tools.clients.recipes import PAGES, RECIPES, recipe
+
 COMMAND_TIMEOUT_S = 180
 KEY_VARIABLES = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
 
 
 def blocks(page: str, language: str) -> list[str]:
-    """Return the examples in one language on a page of the documentation."""
-    return re.findall(rf"^```{language}\n(.+?)^```", (PAGES / f"{page}.md").read_text(), re.DOTALL | re.MULTILINE)
+    """Return the examples in one language from a client's recipe, or from a whole page of the manual."""
+    text = recipe(page) if page in RECIPES else (PAGES / f"{page}.md").read_text()
+    return re.findall(rf"^```{language}\n(.+?)^```", text, re.DOTALL | re.MULTILINE)
 
 
 class ClientFailed(Exception):
