@@ -13,7 +13,6 @@ BIN = Path(sys.executable).parent
 #: The tools that have complete type annotations. New ones belong here.
 TYPED_TOOLS = (
     "tools/bench/calls.py",
-    "tools/clients/recipes.py",
     "tools/faults/retries",
     "tools/bench/garage_cluster.py",
     "tools/bench/collection.py",
@@ -54,6 +53,7 @@ TYPED_TOOLS = (
     "tools/clients/programs/pgbackrest.py",
     "tools/clients/programs/terraform_aws.py",
     "tools/clients/programs/versions.py",
+    "tools/clients/recipes.py",
     "tools/dependencies.py",
     "tools/deploy",
     "tools/faults/private_network.py",

@@ -12,7 +12,7 @@ from shutil import which
 from tests.support.missing import skip_unless_ci
 from tests.support.waiting import until
 
-PAGES = Path(__file__).parents[2] / "dynafs/docs/clients"
+PAGE = Path(__file__).parents[2] / "dynafs/docs/clients/proxies.md"
 PROXIES = ("nginx", "caddy", "haproxy")
 #: What Debian's nginx has around the settings of a site, in a directory of the test, and a common larger buffer.
 #: As root, nginx gives its folders to `user`, and a user namespace has no other one.
@@ -37,8 +37,8 @@ http {
 
 
 def printed(name: str, s3_ports: list[int], http_ports: list[int]) -> str:
-    """Return the configuration on a proxy's page with other ports: for each API the proxy's own, then three nodes'."""
-    (text,) = re.findall(r"^```\w+\n(.+?)^```", (PAGES / f"{name}.md").read_text(), re.DOTALL | re.MULTILINE)
+    """Return a proxy's recipe from the manual with other ports: for each API the proxy's own, then three nodes'."""
+    (text,) = re.findall(rf"^```{name}\w*\n(.+?)^```", PAGE.read_text(), re.DOTALL | re.MULTILINE)
     ports = dict(zip((9000, 8480, 8481, 8482, 9001, 8080, 8081, 8082), (*s3_ports, *http_ports), strict=True))
     return re.sub(r"\b(900\d|8[04]8\d)\b", lambda found: str(ports[int(found[0])]), text)
 
