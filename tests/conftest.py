@@ -1,4 +1,40 @@
-"""Fixtures for all tests: clusters of real nodes in this process, stores, an HTTP session, log events, randomness."""
+"""Fixtures for all tests: clusters of real nodes in this process, stores, an HTTP session, log events, randomness.
+
+What is tested where:
+
+- pure packages (`tests/ring`, `tests/causality`, `tests/files`, `tests/quorum`, `tests/wire`): examples and properties;
+  the quorums exhaustively up to five nodes
+- the record protocol (`tests/model`): a small model of reads, blind and conditional writes, on random histories
+- members that go out (`tests/model/absence`): a small model of absences and returns, with locks, weak buckets and lost
+  disks; `tools/dev sim absence` runs many histories
+- erasure coding (`tests/model/erasure`): a small model of stripes, conversion, refills and ring changes; `tools/dev sim
+  erasure` runs many histories
+- store and peers (`tests/storage`, `tests/peers`): one contract suite each, run on the real and on the simulated world
+- everything above them (`dynafs/sim`, `tests/sim`): whole clusters in virtual time, under faults
+- HTTP, client, command (`tests/http`, `tests/client`, `tests/cli`): real nodes in the test's process, over loopback
+- S3 clients (`tests/s3`): boto3 and four other clients against a real node; `tools/dev stress minio` moves a real MinIO
+  and compares data and permissions
+- backup and restore (`tests/mirror`): the real command between nodes, MinIO and Garage. A seeded property test writes
+  files at the limits of each API, backs them up and restores them. `tools/dev stress mirror` makes round trips to and
+  from MinIO and Garage; it fails if a second pass copies anything, or if the report has not named a difference
+- all APIs together (`tests/contract`): every way to write against every way to read, in each kind of bucket
+- commands, fsspec and the console (`tests/actions`): one table of deletes and edits, against overlapping names, other
+  writers, stale nodes and failing calls
+- files for Python's data tools (`tests/filesystem`): the suites of fsspec against a real node
+- the console (`tests/page`): Debian's Chromium, driven by Playwright, against three real processes
+- the whole (`tests/cluster`): real processes that are killed under load; a checker for linearizability reads the
+  history
+- machines with several nodes (`tests/machine`): the real supervisor and its processes, on mounts that come and go
+- lost and damaged disks (`tests/recovery`): real processes, and the commands that an operator would type
+- memory after failures (`tests/memory`): each kind of failed request with Python's cycle collector off; no buffer may
+  survive. `tools/dev stress memory` measures the peaks of real processes
+- earlier releases (`tests/upgrade`, `tests/compatibility`): their code from the git history: mixed clusters, old data,
+  old programs
+- style, documentation, packaging (`tests/test_tidy.py`, `tests/repository`): the rules as tests
+
+Other folders are named after the package that they test. `gateway`, `expiry`, `export`, `provisioning` and `config` are
+tested through the APIs and commands that use them.
+"""
 
 import argparse
 import gc

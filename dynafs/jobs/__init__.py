@@ -13,4 +13,17 @@ Jobs keep their last complete run and their position in a `logbook`, so that the
 status can tell which are `overdue`.
 
 Tested in virtual time, and by pausing, limiting and breaking jobs of real nodes.
+
+These rules set the pace of jobs:
+
+- Transfers slow down when the 90th percentile of client latency rises by 30 % and 0.3 ms on any node
+  (`jobs/throttle.py`). Under a light load, jobs that restore replicas tolerate 30 % and 20 ms. If clients stay slow
+  anyway, that latency becomes the new normal, and the jobs speed up again. A job that an operator has started keeps
+  half its pace, but its transfers still have less in flight.
+- A routine run gets a growing share of the processor after a quarter of the time to its deadline (`jobs/budget.py`).
+  After half of that time, the limit ends, and the run keeps half its pace however slow clients are.
+- The walk takes a shortcut if no record has changed, and at most 1,024 records have chunks, tombstones or other pending
+  work: it reads only those (`background/scrub/shortlist.py`).
+- The scrub doubles its pace for every 3 days that it lags behind, up to 64 times, with the default period
+  (`background/scrub/job.py`). After a pass, it rests three times as long as the pass took, and at least about 7 hours.
 """

@@ -2,6 +2,23 @@
 
 A node that knows of a rival serves nothing and does not vote, so neither side acts on the other's data by a placement
 that may be the wrong one. It forgets its rivals at a restart, and finds those that are still there at once.
+
+A node's facts are never copied between nodes, so they meet only through what a node concludes from them.
+
+- Kept store keys stay until a state accounts for them, or the master key shows that a rotation has taken them over.
+- The vote on the next version, and the abstention after a lost disk end with the merge's version. No node accepts a
+  proposal that does not descend from its state.
+- A refusal of the node's key ends with a ring of the refusal's version, or when the refusing member turns out to have
+  an older one. That of a member that was never met counts whatever its version.
+- Generations and positions of peers stay. They show the empty or restored disks, which then count as lost and resync.
+- The time when the disk was lost (`lost_before`) only rises. Such a disk confirms nothing about earlier writes, in a
+  review or a sweep for zombies.
+- The newest reaped tombstone only rises.
+- Healing by default is off once a peer that the node resyncs from has it off.
+- The founding's parameters and digest must be equal, or the nodes do not connect.
+- Join tokens are valid only at the disk that issued them.
+- The history of the ring, the progress of jobs and what webhooks were told are the node's own; a later ring version
+  restarts the walk.
 """
 
 from dynafs.errors import ChangeRefused

@@ -26,6 +26,10 @@ copies. TLS under uvloop leaves a seventh of the calls per second.
 
 Tested by one contract suite over real loopback sockets, with garbage, giants, wrong secrets and silence, and by a relay
 that reads, changes, repeats and reorders what passes. The simulator runs this package over slow links.
+
+A node has at most 1024 requests in flight on the connection for small messages, and 32 on each connection for chunks.
+The unacknowledged bytes are limited to what the link carries in 0.5 s, from 16 KiB to 32 MiB per connection
+(`peers/send_window.py`).
 """
 
 from dynafs.peers.listener import PeerListener

@@ -1,12 +1,28 @@
 """Merges: one ring state from two that have forked (`ring.descent`).
 
 Rule: one side prevails and gives the placement. Everything else is joined so that no key is lost and no guard is
-switched off; docs/internals/forks.md has the rule for each field. A cluster that was founded without a member is a
+switched off; docs/internals/forks.md says which side prevails. A cluster that was founded without a member is a
 guess, and never prevails by itself over one that has met that member. If both sides have changed the layout, or the
 guess has, neither prevails, and an operator chooses.
 
 A merge needs no vote: it is a function of the two states, so all nodes that see both make the same one. It descends
 from both sides, and its version jumps ahead of what either may be deciding meanwhile. Such a decision is one more fork.
+
+The fields are merged as follows:
+
+- `ring`, `next_ring`, `step`, `staged`, `home`, `is_recovery`, `is_forced`: of the side that prevails. It gets the
+  other side's holders if it has none, so that fragments stay readable
+- `version`, `epoch_max`: above both sides'; a ring whose epoch the other side has used gets a new one
+- `store_keys`: every set of keys that neither side has rotated. New objects use the prevailing side's, unless the other
+  has given up its master key. All buckets encrypt if they did on either side
+- `has_history`, `has_policies`, `has_raised_n`, `has_used_code`, `has_wire_6`, `has_wire_7`, `has_wire_8`,
+  `has_wire_10`: set if set on either side. Several sets of store keys set `has_wire_8`
+- expelled nodes and keys: those of both sides, unless an operator chooses against a recovery. Two gossip salts give a
+  third
+- pinned keys: those of both sides, the prevailing side's first; none of a guess
+- `away`: of the prevailing side, else of the other one unless that is a guess. Both together could be a majority
+- `is_healing`: off if either side has turned it off, else on if either has turned it on
+- `descent`, `unmet`: the ancestors of both sides; the founders that neither has met
 """
 
 from dataclasses import replace

@@ -2,7 +2,7 @@
 
     tools/dev bench nodes [3 12 48]
 
-Prints the tables of docs/internals/scaling.md. They hold counts, which are the same on every machine.
+Prints the counts behind docs/internals/scaling.md, which are the same on every machine.
 """
 
 import argparse

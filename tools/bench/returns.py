@@ -6,6 +6,8 @@
 The figures count from when the member listens until it is in again. That includes a fixed wait for copies in flight,
 which the review runs beside. The other nodes' walk and anti-entropy are paused. Needs what `bench links` or `bench
 disks` needs, and a revision whose directory format is that of this checkout.
+
+The nodes hold 100,000 objects, of which 100 are overwritten. The figures are sums over all nodes.
 """
 
 import argparse

@@ -6,7 +6,7 @@ Each size is filled once and kept below --data; runs use clones of it. The relea
 so measure the oldest one first. `--steps fill` only fills. A step that takes longer than --limit-s is cut off and
 extrapolated (~); if it has shown no progress, its figures are lower bounds (>). Figures are single runs: compare
 processor time and rows rather than duration. Heavy loads need wrk. Exits with 1 if a step or a request failed.
-See dynafs/docs/internals/benchmark-methods.md.
+The docstrings of scale_fill.py and scale_steps.py describe the method.
 """
 
 import argparse

@@ -4,6 +4,19 @@ In a three-node cluster with N=3 every node owns every record, so each node gets
 write: the record, its key among the live ones, and its place in the trees. `fill` writes them once, as sorted tables
 that the nodes share through hard links; that takes about 200 bytes of memory per object. `write_records` writes any
 records, in batches, to each node.
+
+The kinds of `--objects` are:
+
+- `small`: 64 bytes, inside its record
+- `copies`: one chunk of 256 bytes, in three copies; the figures leave out moving contents
+- `coded`: one chunk of 512 KiB, the smallest that 4+2 codes. There are at most 4,096 distinct chunks, which
+  neighbouring objects share: records and references are as many as in a real store, fragments are not.
+
+The objects are in three buckets of 100 folders. They are written once as sorted RocksDB tables, at about 40 s of
+processor time per million small ones, and kept below `--data`; `--steps fill` does only that. The release that makes a
+fill founds its cluster, so run the oldest one first. Fills with chunks are made again after 12 hours, before their
+references age. Each run starts a clone. Nodes share its tables and segments through hard links, and so share their page
+cache.
 """
 
 import asyncio

@@ -1,4 +1,30 @@
-"""The steps of `bench scale`, in the order in which they run. Those that change the ring or lose data come last."""
+"""The steps of `bench scale`, in the order in which they run. Those that change the ring or lose data come last.
+
+Routine jobs are paused, except the one that a step measures.
+
+- always: the start, a light load alone, peak memory of a node
+- `look`: `status`, `du`, and `du --summary` of a folder
+- `list`: all objects through three nodes, then single pages
+- `load`, `beside`: GETs of random objects and PUTs of 4 KiB over 18 connections: alone, and in a fresh clone beside the
+  routine walk that is due after a start
+- `jobs`: anti-entropy of one node; with chunks also the first collection, compaction and scrub of all nodes
+- `census`, `walk`: a census by one node; walks of all three at an operator's request, and so at full pace
+- `rm`, `lifecycle`: deleting a folder by `rm -r`, and another by a rule
+- `bucket`: emptying a bucket with a third of the objects, and `rb`. It has as many objects as 100 folders.
+- `return`: from the start of a member that was out while 100 objects were written, until it is in
+- `refill`, `join`: from the start of a wiped node until it has everything; from the commit of a fourth node until the
+  ring is stable
+- `free`: after 100 deletes, with grace periods of 2 s: collection and compaction, or for small objects the walk that
+  removes tombstones
+
+A light load of at most 20 GETs a second runs beside jobs, commands and repairs. "CPU s" is the processor time of all
+nodes, less what they use for that load alone. "Rows read" is the growth of `dynafs_index_rows_scanned_total`, which
+leaves out lookups of single keys; it is blank for a release without that metric.
+
+A step is cut off after `--limit-s`, 20 by default. Its totals are then extrapolated from its progress and marked `~`,
+or marked `>` if it has shown none. Records and chunks count as halves of a transfer, so such estimates are rough for
+objects with chunks. If a step leaves the cluster incomplete, the next one gets a fresh clone.
+"""
 
 import asyncio
 import random

@@ -11,4 +11,12 @@ A slip must leave time to undo it: a rule that deletes more than before waits a 
 (`due_count`), and nothing is deleted during an operator's pause or just after a start (`pauses`).
 
 Tested in the simulator, with clocks that are apart, and through HTTP.
+
+Before each wave of deletes, the job reads the rules at a quorum and judges each object again (`bucket_pass`).
+It saves its position only when no delete waits. Due versions never wait for the next page, because their count of newer
+versions can change. Pages without anything due are routine work; the others and the waves are not
+(`background/expiry/pace.py`).
+
+A pass sees only the clauses whose wait is over (`files/dated_rules.py`), and asks a majority of the members for a pause
+that it may have missed (`background/expiry/pauses.py`). The scenarios in `sim/scenarios/slips.py` test both.
 """

@@ -4,4 +4,35 @@ A chunk is removed when its references are dead and no record on any node lists 
 `manifest_scan`). For that proof, collectors share one pass over each member's records (`scan_schedule`, `shared_pass`,
 `use_reader`). Without a recorded delete, that proof is not enough (`backstop`, `orphans`, `record_gap`,
 `orphan_reports`). A tombstone is removed when every replica node holds it (`tombstones`).
+
+The work follows what was deleted. A release puts its reference into a queue in the index, in the same batch, and
+collection reads only that queue. The queue is never trusted to be complete: a *sweep* of all references adds the old,
+the misplaced and those that an older version released. It runs after a start, after a ring change, when an operator
+starts the job, and otherwise twice per `healing.reference_age_s`.
+
+Alternatives:
+
+- A stored summary of each member's records would spare collectors the common time. But it grows with the data, and
+  misses what was written or moved since.
+- A leader that runs the scan would have to vouch for its completeness, across its own restarts.
+- A column family for the queue would keep older versions from opening the index. Its rows are in an existing one.
+- Trusting the node that handled the overwrite removes chunks that a stale owner may still offer to a reader.
+
+Consequences:
+
+- Every mistake is on the safe side: a lost message delays the removal and never causes one. If a release is lost, or a
+  repair delivers the reference after it, the chunk stays until a sweep finds the reference older than
+  `healing.reference_age_s`, and for another week.
+- The space of deleted files comes back after an hour or more, and not while any member is down but not out, is
+  refilling a disk or has a wire version below 5. Upgraded nodes tell older collectors that every upload is in use.
+- Any number of references can wait out the grace, since the time of the first check is in the queue. It is measured in
+  running time, which outlasts a restart. A reclaim replaces it.
+- In a scan every member reads all its own records, however few chunks are to go. A scan is announced a quarter of
+  `healing.collection_grace_s` ahead, by a node that has references to drop, and serves up to a million chunks per node.
+  Nodes then pause a hundred times as long as it took: ten times above the soft mark, and at most the grace.
+- A node's share of the scan, the sweep and the walk is proportional to its own data. The number of its requests in a
+  scan still grows with the members, and the slowest node sets the pace.
+- A node of wire version 5 shares no pass, as a member or as a collector.
+- An upload or copy that takes longer than half of `healing.collection_grace_s` renews its references before it commits.
+  The commit must end within three quarters of the grace since then, or it is given up (`contents/lease.py`).
 """

@@ -12,4 +12,32 @@ Alternatives: a tombstone that is stamped just above the judged version would ne
 conditional write that has relied on that version.
 
 Tested by `sim/scenarios/waves.py` with planted bugs, and by counts of round trips in `tests/background/expiry`.
+
+A wave runs one delete each of up to 400 objects. Each takes the steps of a single conditional write or change, with its
+own stamp, judgement and event. Steps that begin together, for up to 100 objects with the same owners, share a request,
+which counts for an object under the condition in brackets:
+
+- read: `ConfirmRecords` (R owners have the coordinator's record)
+- prepare: `PrepareRecords` (R owners have promised its stamp, and then have the coordinator's record)
+- accept: `AcceptWrites` (W owners have stored every record of the request)
+
+Otherwise the object goes on alone, as after any attempt that met another write. Its lineage shows whether a shared
+accept took effect.
+
+Deletes run together without sharing requests during a ring change, with R below W, at a node that is no owner, and
+while a member has a wire version below 9. In a large cluster, few objects have the same owners, so requests are small.
+
+Beside other clients, a wave is kept so narrow that it spends a fifth of its time on the event loop. Otherwise it grows
+up to fourfold while it takes less than eight round trips and a quarter of the request timeout, and shrinks when it
+takes longer. Each 8 KiB of a record count as one more object, because a head travels with its inline contents.
+
+A wave that has room takes up to 100 consecutive removals of an object's versions (`coordinator/bulk/purges.py`). Each
+has its own authorization, event and result, but they share one change of the head. Its owner reads their rows under one
+promise, judges each lock, and lists those that may go in the head's note. A lock that is placed meanwhile competes for
+the same head. The current version, the null version and any that is missing or refused then run alone.
+
+Batches need wire version 10 on all members, but bar no downgrade. An older node sees only the first row of such a note.
+So a batch is acknowledged only after its note is cleared, and the head counts the other versions until then. If a
+downgrade follows a crash within a batch, some of its versions may stay, and the count may be too high until a
+`recount`.
 """

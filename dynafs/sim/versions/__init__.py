@@ -9,4 +9,9 @@ one version must be linearizable (`lifetime`), and the order of versions must ag
 import nothing of the product's rule. `at_rest` compares the disks with the final listing.
 
 Not checked: that the versions of a file share one linearization, and that a failed precondition was justified.
+
+The checker requires that each acknowledged write stays one version with its bytes until it is removed, that removed
+versions never return, that reads and listings are linearizable for each version, and that no lock ends before its date
+in true time. Any clock may be behind, and one may be ahead. At rest, the disks must hold no stray row, unfinished note
+or unused chunk.
 """

@@ -10,7 +10,7 @@ conda-forge and PyPI; it needs micromamba, and Debian's curl, iproute2, nginx, o
 network namespace without a route.
 
 Exits with 1 if a job fails or a download has wrong bytes; the other jobs still run. After Ctrl-C it prints what it has.
-dynafs/docs/reference/benchmarks.md describes the method.
+tools/bench/deployed/__init__.py describes the method.
 """
 
 import argparse

@@ -14,7 +14,7 @@ Needs ip, openssl and unshare; the disk faults also need root, mkfs.ext4 and a l
 from PATH, or installed from conda-forge.
 
 Exits with 1 if a request to this checkout fails, or if a store breaks down. After Ctrl-C it prints what it has.
-dynafs/docs/internals/benchmark-methods.md describes the method.
+tools/bench/failures/__init__.py describes the method.
 """
 
 import argparse

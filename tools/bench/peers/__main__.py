@@ -26,7 +26,7 @@ right to create user namespaces. The peers are taken from PATH, or installed fro
 
 Exits with 1 if a case ended in an error, a request to dynafs failed, or a request costs over 10 % more processor time
 than at a commit of --against; the other cases still run. A missed aim is no error.
-dynafs/docs/internals/benchmark-methods.md describes the method.
+tools/bench/peers/__init__.py describes the method.
 """
 
 import argparse

@@ -8,7 +8,7 @@
 
 It needs the programs of `tools/dev bench deployed`, and a few GiB of disk for each store and round. Each turn goes
 to standard error at once, and the table of all rounds to standard output at the end, also after Ctrl-C. Exits with 1 if
-a turn fails; the others still run. dynafs/docs/internals/testing.md describes the method and the columns.
+a turn fails; the others still run. tools/bench/shared/__init__.py describes the method and the columns.
 """
 
 import argparse

@@ -10,4 +10,31 @@ A case is one row of each of three tables: `layouts`, slips (`file_slips`, `sett
     aging       lets time pass, and runs the jobs that remove data
     objects     writes and reads as a client, through `api`
     waiting     fits time limits to the load of the machine
+
+A case is named LAYOUT:TARGET:SLIP:REACH, from these parts:
+
+- layout: with `--config`: `one`, `two` (one replica), `three`, `four`, `coded`, `index` (on a separate disk),
+  `encrypted`; with `--data`: `data`, `data-three`, `machine` (three disks), `machine-index`; and `minio`
+- target: a disk (`data`, `ssd`, `etc`) or any path that the prepared store has on it, with `N` for a number; a setting,
+  variable or option that names a path, an identity or a key
+- slip: of a path: `missing`, `empty`, `unreadable`, `old`, `swapped`; otherwise `wrong`, `unset`, `swapped`, `empty`,
+  `in-file`
+- reach: `one`, `half`, `majority` (which boots first), `all`
+
+Each case must pass these checks:
+
+- Restorable: after the undo, every version can be read. So can the writes made meanwhile, or the status says how to get
+  them
+- Truthful: the status is healthy only if every version can be read, during the slip and after it
+- Closed: a revoked key stays revoked, and a node needs a login unless the status warns of that
+- Kept: every chunk is still on some disk, whatever the indexes say
+- Orderly: a node that refuses to start names a path, a setting or a command, and none hangs or logs a traceback
+- Jobs: each job ends a run on every ready node. In `LAYOUT:nothing`, a deleted object also leaves the disks
+
+If a slip hides every disk of the store, nodes cannot tell it from a first start or a restore. During such a slip only
+the login is checked, and its writes need not return.
+
+The prepared nodes were killed, so half of the objects are only in the logs of their indexes; `--clean-stop` changes
+that. For garbage collection and self-healing, 30 days pass during the slip and again after it (`--days`). The wall
+clock does not move, and the disks are in memory.
 """

@@ -9,7 +9,7 @@ A case is named LAYOUT:TARGET:SLIP:REACH. In a pattern each part may have wildca
     tools/dev stress accidents index:ssd:empty:all --against 238b5a46
 
 A line shows the status during the slip and after it, how many chunks some disk still has, and the broken rules.
-dynafs/docs/internals/testing.md describes the layouts and rules.
+tools/faults/accidents/__init__.py describes the layouts and rules.
 """
 
 import argparse
