@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple
 
-from tools.bench.disks import index_cases, job_cases, request_cases, wear_cases
+from tools.bench.disks import index_cases, job_cases, request_cases, viewer_cases, wear_cases
 from tools.bench.disks.bench import Bench
 from tools.bench.disks.request_cases import SMALL
 from tools.bench.links.stores import Contender
@@ -74,6 +74,9 @@ GROUPS = {
         "scrub": Case("scrub", job_cases.scrub),
         **_refills("large"),
         "conversion": Case("conversion to 4+2", job_cases.conversion),
+    },
+    "films": {
+        "viewers": Case(f"{viewer_cases.VIEWERS} viewers at {viewer_cases.MBIT_PER_S} Mbit/s", viewer_cases.viewers),
     },
     "wear": {
         "wear_1m": Case("files of 1 MiB", partial(wear_cases.amplification, size_bytes=MIB, count=100)),

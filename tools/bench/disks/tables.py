@@ -17,6 +17,7 @@ FIGURES = {
     "writes": "writes", "reads": "reads", "seeks": "seeks", "flushes": "flushes", "read_kib": "KiB read",
     "seeks_per_mb": "seeks per MB", "flushes_per_mb": "flushes per MB", "rest_s": "longest rest of all disks, s",
     "written_per_byte": "bytes written per byte", "healthz_ms": "worst `/healthz`, ms", "get_ms": "worst GET, ms",
+    "start_s": "slowest start, s", "lag_s": "longest lag, s", "put_ms": "median PUT beside them, ms",
 }  # fmt: skip
 
 

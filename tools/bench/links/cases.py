@@ -41,6 +41,9 @@ CASES = {
     "put_64m": Case(Bench.put_large, 1, LARGE, is_coded=True),
     "multipart_64m": Case(lambda bench: bench.put_large(is_in_parts=True), 4, LARGE, is_coded=True),
     "get_64m": Case(Bench.get_large, is_coded=True),
+    "get_steady": Case(Bench.get_remotely, 0, is_coded=True),
+    "get_pausing": Case(lambda bench: bench.get_remotely(8 * MIB), 0, is_coded=True),
+    "get_pausing_often": Case(lambda bench: bench.get_remotely(2 * MIB), 0, is_coded=True),
     "p99_beside_upload": Case(Bench.beside_upload, 1, SMALL),
     "stream_1m": Case(Bench.stream, 1, MIB),
     "blackhole_1m": Case(lambda bench: bench.stream(is_third_cut_off=True), 1, MIB),
@@ -58,8 +61,11 @@ USUAL_CASES = {
     "home": [*_ON_SLOW_LINKS, "multipart_64m", "get_64m"],
     "thin": _ON_SLOW_LINKS,
     "lossy": _ON_SLOW_LINKS,
+    "remote": ["put_4k", "get_steady", "get_pausing"],
 }
 NOT_IN_GARAGE = ("put_if_absent", "put_versioned")
+#: The client of these cases is on a fourth host. Only dynafs runs them.
+WITH_CLIENT_HOST = ("get_steady", "get_pausing", "get_pausing_often")
 
 
 class Run(NamedTuple):
@@ -70,14 +76,16 @@ class Run(NamedTuple):
 
     def cases_of(self, contender: Contender) -> list[str]:
         """Return those that apply to a store."""
-        lacking = NOT_IN_GARAGE if contender.name == "garage" else ()
+        lacking: tuple[str, ...] = () if contender.source else WITH_CLIENT_HOST
+        if contender.name == "garage":
+            lacking += NOT_IN_GARAGE
         cases = [
             name for name in self.cases if name not in lacking and (CASES[name].is_coded or not contender.is_coded)
         ]
         return [] if cases == [PEAK_MEMORY] else cases
 
     def limit_ms(self, name: str) -> float | None:
-        """Return the time that the links alone take for a case; None if it is not measured in ms."""
+        """Return the time that the links alone take for a case; None if the links between nodes set no limit."""
         case, profile = CASES[name], PROFILES[self.profile]
         if not case.round_trips:
             return None

@@ -3,10 +3,12 @@
 import http.client
 import os
 import re
+import socket
 import threading
 import time
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from typing import NamedTuple
 from urllib.parse import quote
 
@@ -17,6 +19,8 @@ from tools.bench.s3_requests import BUCKET, Signer
 SILENCE_S, IDLE_S = 200, 10
 #: How many requests the AWS CLI makes at once, and how many fill a bucket.
 PARTS_AT_ONCE, PUTS_AT_ONCE = 10, 48
+#: For a client that pauses. Left to the kernel, the buffer grows until it hides the pauses from the node.
+RECEIVE_BUFFER_BYTES = 512 << 10
 
 
 class RequestFailed(Exception):
@@ -66,6 +70,30 @@ class Client:
             raise RequestFailed(f"{method}: {response.status} {': '.join(said)[:300]}")
         self._local.usable_until_s = time.monotonic() + IDLE_S
         return Response(data, response.getheader("etag", ""), ms, first_byte_ms)
+
+    def get_in_bursts(self, address: str, path: str, burst_bytes: int, pause_s: float) -> tuple[bytes, float]:
+        """Download from another address, with a pause between bursts. Return the body, and the ms without the pauses.
+
+        Raises RequestFailed.
+        """
+        _, headers = self._signer.sign("GET", f"http://{address}{path}", UNSIGNED)
+        began_s = time.perf_counter()
+        try:
+            with closing(http.client.HTTPConnection(address, timeout=SILENCE_S)) as connection:
+                connection.connect()
+                connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)
+                connection.request("GET", path, headers=headers)
+                response = connection.getresponse()
+                if response.status != 200:
+                    raise RequestFailed(f"GET: {response.status} {response.read(300)!r}")
+                bursts = [response.read(burst_bytes)]
+                while not response.isclosed():
+                    time.sleep(pause_s)
+                    bursts.append(response.read(burst_bytes))
+        except (OSError, http.client.HTTPException) as error:
+            raise RequestFailed(f"GET: {error!r}") from error
+        reading_ms = ms_since(began_s) - 1e3 * pause_s * (len(bursts) - 1)
+        return b"".join(bursts), reading_ms
 
     def put(self, size_bytes: int, path: str = "", fields: Mapping[str, str] | None = None) -> float:
         """Store random bytes; return the ms that it took."""

@@ -14,6 +14,7 @@ from tools.bench.links.stores import Store
 from tools.bench.machine import KIB, MIB, peak_resident_bytes, resident_bytes
 from tools.bench.peers.stores import stats_below
 from tools.bench.s3_requests import BUCKET
+from tools.faults.links.cluster import FOUNDERS, S3_PORT
 
 SMALL, LARGE, PART = 4 * KIB, 64 * MIB, 8 * MIB
 SMALL_REQUESTS, LISTED = 21, 300
@@ -21,6 +22,9 @@ SMALL_REQUESTS, LISTED = 21, 300
 QUIET_BYTES, QUIET_S = 24_000, 0.4
 #: A stream lasts so long at up to this rate. Then the third node gets `CATCH_UP_S` to store as much as the second.
 STREAM_S, STREAM_PUTS_PER_S, CATCH_UP_S = 20, 20, 25
+#: What a client on a host of its own downloads, and the length of its pauses.
+FILM_BYTES = 24 * MIB
+PAUSE_S = 2.5
 VERSIONING = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 
 #: Makes requests, and returns the ms that they took. Raises RequestFailed.
@@ -113,6 +117,27 @@ class Bench:
         result = self._large(get, seconds=8)
         if first_bytes_ms:
             result.details["first byte"] = statistics.median(first_bytes_ms)
+        return result
+
+    def get_remotely(self, burst_bytes: int = FILM_BYTES) -> Result:
+        """Download a new file to the fourth host, which pauses between bursts of this size."""
+        path = new_path()
+        body = os.urandom(FILM_BYTES)
+        self._client.ask("PUT", path, body)
+        self._settle()
+        hosts = self._network.hosts
+
+        def get() -> float:
+            hosts[FOUNDERS].enter_thread()
+            received, ms = self._client.get_in_bursts(f"{hosts[0].address}:{S3_PORT}", path, burst_bytes, PAUSE_S)
+            if received != body:
+                raise RequestFailed("GET: other bytes than were stored")
+            return ms
+
+        before_bytes = self._network.sent_bytes
+        with ThreadPoolExecutor(1) as pool:
+            result = pool.submit(Series().repeat, get).result().median()
+        result.details["bytes sent per byte"] = (self._network.sent_bytes - before_bytes) / FILM_BYTES
         return result
 
     def together(self, count: int, size_bytes: int) -> Result:

@@ -10,7 +10,7 @@ from tools.bench.links.client import Client, RequestFailed
 from tools.bench.programs import READY_TIMEOUT_S, Place
 from tools.bench.s3_requests import BUCKET, Signer
 from tools.checkout import ROOT
-from tools.faults.links.cluster import S3_URL, Cluster, data_folder
+from tools.faults.links.cluster import FOUNDERS, S3_URL, Cluster, data_folder
 from tools.faults.links.network import Network
 
 #: The columns of this checkout. Only their failures fail the command.
@@ -59,11 +59,12 @@ def start(contender: Contender, network: Network, folder: Path) -> Store:
 
 def _start_dynafs(network: Network, source: Path, *, is_coded: bool) -> Store:
     cluster = Cluster(network, source)
+    cluster.is_s3_public = len(network.hosts) > FOUNDERS
     cluster.start()
     if is_coded:
         cluster.change_ring("code 4+2")
     client = Client(S3_URL, Signer(cluster.key_id, cluster.secret))
-    contents = [data_folder(host) / "segments" for host in network.hosts]
+    contents = [data_folder(host) / "segments" for host in network.hosts[:FOUNDERS]]
     return Store(network, client, network.hosts[0].servers[-1].pid, contents)
 
 

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from tools.bench.links.cases import CASES, Run
+from tools.bench.links.cases import CASES, WITH_CLIENT_HOST, Run
 from tools.bench.links.client import RequestFailed
 from tools.bench.links.measuring import Bench
 from tools.bench.links.results import Result
@@ -88,8 +88,9 @@ def _work(work: Path, job: Job, started: Barrier, turn: AbstractContextManager[o
     os.setsid()
     job.folder.mkdir()
     bench = None
+    hosts = FOUNDERS if set(job.cases).isdisjoint(WITH_CLIENT_HOST) else FOUNDERS + 1
     try:
-        bench = Bench(start(job.contender, Network(work, job.folder, PROFILES[job.run.profile], FOUNDERS), job.folder))
+        bench = Bench(start(job.contender, Network(work, job.folder, PROFILES[job.run.profile], hosts), job.folder))
     except (SystemExit, OSError, RequestFailed) as error:
         job.save(job.cases[0], Result(failures=[f"did not start: {' '.join(str(error).split())[:500]}"]))
     with suppress(BrokenBarrierError):

@@ -12,12 +12,14 @@ from tools.checkout import ROOT
 from tools.faults.links.network import LinkedHost, Network
 from tools.faults.setup.hosts import WAIT_S
 
+S3_PORT = 8480
 #: On every host.
-S3_URL = "http://127.0.0.1:8480"
+S3_URL = f"http://127.0.0.1:{S3_PORT}"
 FOUNDERS, PEER_PORT, POLL_S = 3, 7400, 1.0
 SETTINGS = """
 node = {{name = "{name}", data_dir = "{data}", listen = "{listen}", zone = "{name}", gossip_port = 7500}}
 s3.listen = "{s3}"
+http.insecure = {insecure}
 [cluster]
 secret = "{secret}"
 {peers}
@@ -33,6 +35,8 @@ class Cluster:
         self.key_id = self.secret = ""
         self._cluster_secret = secrets.token_hex(32)
         self._has_pinned_keys = False
+        #: whether the other hosts of the network can reach S3; set it before the start
+        self.is_s3_public = False
         for host in self.hosts:
             host.environment["PYTHONPATH"] = str(source)
 
@@ -56,7 +60,8 @@ class Cluster:
             name=host.name,
             data=data_folder(host),
             listen=_address(host),
-            s3=S3_URL.removeprefix("http://"),
+            s3=f"0.0.0.0:{S3_PORT}" if self.is_s3_public else S3_URL.removeprefix("http://"),
+            insecure=json.dumps(self.is_s3_public),
             secret=self._cluster_secret,
             peers=peers,
         )

@@ -61,6 +61,7 @@ class LinkedHost(Host):
         if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET):
             raise OSError(ctypes.get_errno(), "cannot create a network namespace")
         namespace = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
+        self._namespace = namespace
         #: the words that run a command on this host
         self.enter = self._enter = ["nsenter", f"--net=/proc/{os.getpid()}/fd/{namespace}"]
         self.tun = os.open(TUN, os.O_RDWR | os.O_NONBLOCK)
@@ -69,6 +70,11 @@ class LinkedHost(Host):
             f"ip link set lo up && ip address add {self.address}/32 dev {DEVICE} && "
             f"ip link set {DEVICE} txqueuelen 10000 up && ip route add {SUBNET}.0/24 dev {DEVICE} congctl cubic"
         )
+
+    def enter_thread(self) -> None:
+        """Move the calling thread into this host's network."""
+        if ctypes.CDLL(None, use_errno=True).setns(self._namespace, CLONE_NEWNET):
+            raise OSError(ctypes.get_errno(), "cannot enter a network namespace")
 
 
 class Network:

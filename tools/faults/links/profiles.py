@@ -50,4 +50,7 @@ PROFILES = {
     "home": Profile("20 Mbit/s, a round trip of 30 ms, a queue of 300 ms", (Link(20, 7.5),), 300),
     "thin": Profile("5 Mbit/s, a round trip of 300 ms, a queue of 2 s", (Link(5, 75),), 2000),
     "lossy": Profile("20 Mbit/s, a round trip of 100 ms, 1 % loss", (Link(20, 25),), 100, loss=0.01),
+    "remote": Profile(
+        "three nodes 80 ms apart, a fourth host at 30 Mbit/s and 100 ms", (*3 * [Link(1000, 20)], Link(30, 30)), 100
+    ),
 }
