@@ -29,6 +29,7 @@ TURN_S = 0.05
 #: Jobs that run or wait, each with a descriptor. The event loop moves the bytes of further connections.
 LENT_MAX = 32
 
+_SIOCOUTQNSD = 0x894B
 _POOL = Pool("socket", 2 * CORES)
 _free = threading.BoundedSemaphore(LENT_MAX)
 #: The descriptors of the jobs that do not wait for the other side.
@@ -129,10 +130,19 @@ def arrived_bytes(descriptor: int) -> int:
 def unacknowledged_bytes(transport: asyncio.Transport) -> int:
     """Return the size of the kernel's queue (SIOCOUTQ), 0 if it does not tell. The kernel takes more from the transport
     only after the client has read half a MiB, which would make a slow reader look stalled."""
+    return _queue_size_bytes(transport, termios.TIOCOUTQ)
+
+
+def unsent_bytes(transport: asyncio.Transport) -> int:
+    """Like `unacknowledged_bytes`, without the bytes that are in flight."""
+    return _queue_size_bytes(transport, _SIOCOUTQNSD)
+
+
+def _queue_size_bytes(transport: asyncio.Transport, request: int) -> int:
     if (socket := transport.get_extra_info("socket")) is None:
         return 0
     try:
-        return int.from_bytes(fcntl.ioctl(socket.fileno(), termios.TIOCOUTQ, bytes(4)), sys.byteorder)
+        return int.from_bytes(fcntl.ioctl(socket.fileno(), request, bytes(4)), sys.byteorder)
     except (OSError, ValueError):
         return 0
 

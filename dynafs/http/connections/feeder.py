@@ -5,8 +5,8 @@ few dozen viewers would use up the budget.
 
 Rule: the transport gets only what the kernel takes, and a small tail whose departure signals new room. So all other
 bytes can be dropped, and they are once the client is slow. The download is then *paced*: it waits for room without a
-reservation, and reads just the range that fits. It returns to slices when the client no longer keeps it waiting. That
-takes twice as many bytes each time, so that little is read twice.
+reservation, and reads just the range that fits. It returns to slices when the client no longer keeps it waiting. If
+the client then slows down again at once, the next return takes twice as many bytes, so that little is read twice.
 
 Alternatives: a temporary file fails on a full disk. Small reads for all clients would slow the fast ones.
 """
@@ -32,6 +32,8 @@ SLOW_S = 1.0
 SLOW_IF_SCARCE_S = 0.1
 #: Pacing ends when the waits for a slice are shorter than this.
 FAST_S = 0.05
+#: Sending this much without pacing is worth the slices that are dropped when the client slows down.
+WORTHWHILE_BYTES = 4 * SLICE_SIZE_BYTES
 #: After a wait of this length for room, a shorter queue in the kernel is enough to bridge a read.
 LONG_WAIT_S = 0.25
 #: Paced reads end at multiples of this size.
@@ -68,6 +70,8 @@ class Feeder:
         self._is_paced = False
         #: a paced client has to be fast for this many slices
         self._trial_slices = 1
+        #: the bytes sent since pacing last ended
+        self._unpaced_bytes = 0
         #: the bytes sent since the client's speed was last judged, and its `waited_s` at that time
         self._measured_bytes = 0
         self._waited_before_s = outflow.waited_s()
@@ -206,7 +210,8 @@ class Feeder:
     def _slow_down(self) -> None:
         if not self._is_paced:
             self._is_paced = True
-            self._trial_slices *= 2
+            self._trial_slices = 1 if self._unpaced_bytes >= WORTHWHILE_BYTES else 2 * self._trial_slices
+            self._unpaced_bytes = 0
 
     def _advance(self, sent_bytes: int) -> None:
         if not sent_bytes:
@@ -214,6 +219,8 @@ class Feeder:
         start, stop = self._unsent.popleft()
         if start + sent_bytes < stop:
             self._unsent.appendleft((start + sent_bytes, stop))
+        if not self._is_paced:
+            self._unpaced_bytes += sent_bytes
         self._measured_bytes += sent_bytes
         if self._measured_bytes >= SLICE_SIZE_BYTES * (self._trial_slices if self._is_paced else 1):
             self._judge_speed()

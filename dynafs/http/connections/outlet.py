@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 from dynafs.files.layout import SLICE_SIZE_BYTES
 from dynafs.ports import CachedRange
-from dynafs.threads.sockets import Lender, LentSocket, lender_of, plain_descriptor, unacknowledged_bytes
+from dynafs.threads.sockets import Lender, LentSocket, lender_of, plain_descriptor, unacknowledged_bytes, unsent_bytes
 
 Data = bytes | bytearray | memoryview
 
@@ -57,7 +57,8 @@ def room_bytes(transport: asyncio.Transport, unsent_bytes_max: int, buffer_bytes
         return 0
     # The kernel counts its own overhead against the size of the buffer.
     buffer_bytes: int = max(socket.getsockopt(SOL_SOCKET, SO_SNDBUF) * 7 // 8, buffer_bytes_min)
-    return max(min(buffer_bytes, unsent_bytes_max) - unacknowledged_bytes(transport), 0)
+    # Bytes in flight stay in the buffer, but do not count against the limit.
+    return max(min(buffer_bytes - unacknowledged_bytes(transport), unsent_bytes_max - unsent_bytes(transport)), 0)
 
 
 def offer(transport: asyncio.Transport, data: memoryview, unsent_bytes_max: int) -> int:
