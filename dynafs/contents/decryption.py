@@ -5,6 +5,7 @@ from contextlib import aclosing
 
 from dynafs.admission.reservation import Client
 from dynafs.contents.download import ChunkSource, Download, Piece, SendCached
+from dynafs.contents.lookahead import Lookahead
 from dynafs.coordinator.prefetch import Prefetcher
 from dynafs.files import FileName, Version
 from dynafs.files.file_key import FileKey, RangeDecryptor
@@ -31,6 +32,10 @@ class DecryptingDownload(Download):
         self._decryptors = [RangeDecryptor(key, start, stop, uncleared_buffer) for start, stop in ranges]
         self._plain_version = version
         self._key = key
+
+    def paced_lookahead(self, start: int, stop: int) -> Lookahead | None:
+        """See `Download.paced_lookahead`."""
+        return super().paced_lookahead(*self._key.envelope.stored_range(start, stop))
 
     def _of_ranges(self, ranges: Sequence[tuple[int, int]]) -> Download:
         return DecryptingDownload(

@@ -20,7 +20,7 @@ from dynafs.contents.cached_runs import CachedRuns, load_in_time
 from dynafs.contents.download_plan import IdPage, Read, ReadPlan
 from dynafs.contents.lookahead import Lookahead
 from dynafs.contents.pins import Pin
-from dynafs.coordinator.prefetch import Prefetcher
+from dynafs.coordinator.prefetch import Prefetcher, Reading
 from dynafs.files import FileName, Version
 from dynafs.files.layout import SLICE_SIZE_BYTES, Span, read_size_bytes
 from dynafs.files.manifest import PAGE_CHUNKS
@@ -143,7 +143,8 @@ class Download:
             start, stop = ranges[0]
             self._runs = CachedRuns(source.cached_range, layout, stop)
             if prefetcher is not None:
-                self._lookahead = Lookahead(prefetcher, layout.spans(start, stop), is_whole=keeps_whole)
+                reading = Reading.WHOLE if keeps_whole else Reading.SLICED
+                self._lookahead = Lookahead(prefetcher, layout.spans(start, stop), reading)
         self._fetches: deque[_Fetch] = deque()
         #: The reservation of the fetch that was sent last, if no other is open. It covers the unsent bytes of runs,
         #: and then goes to the next fetch, so that a download that has started need not queue for memory again.
@@ -169,26 +170,44 @@ class Download:
         self._pin = None
         return pin
 
-    async def resume(self, ranges: Sequence[tuple[int, int]], *, is_paced: bool) -> "Download":
+    def paced_lookahead(self, start: int, stop: int) -> Lookahead | None:
+        """Return a lookahead for all paced reads of a range, which the caller closes; None if the range is small.
+
+        Without one, a hard disk would seek for each of these reads.
+        """
+        manifest = self._version.manifest
+        if manifest is None or self._prefetcher is None or stop - start <= SLICE_SIZE_BYTES:
+            return None
+        spans = manifest.layout(self._version.size_bytes).spans(start, stop)
+        return Lookahead(self._prefetcher, spans, Reading.PACED)
+
+    async def resume(
+        self, ranges: Sequence[tuple[int, int]], lookahead: Lookahead | None = None, *, is_paced: bool
+    ) -> "Download":
         """Return a new download of further ranges for the same response, with its first chunk read.
 
         The caller closes a download to free its memory while a slow client catches up, and then continues with this.
 
+        lookahead: see `paced_lookahead`.
         is_paced: the client is slow, so the ranges are small parts of chunks, and reserve only their own size.
         Raises ChunkUnavailable, Overloaded.
         """
         download = self._of_ranges(ranges)
-        await download._follow(self._page, is_paced=is_paced)  # noqa: SLF001  of this class
+        await download._follow(self._page, lookahead, is_paced=is_paced)  # noqa: SLF001  of this class
         return download
 
     def _of_ranges(self, ranges: Sequence[tuple[int, int]]) -> "Download":
         """Return an unstarted download of other ranges of this version. `DecryptingDownload` overrides this."""
         return Download(self._source, self._name, self._version, ranges, self._client, self._prefetcher)
 
-    async def _follow(self, page: IdPage, *, is_paced: bool) -> None:
+    async def _follow(self, page: IdPage, lookahead: Lookahead | None, *, is_paced: bool) -> None:
         """Begin with the page of chunk ids that the previous download has loaded."""
         self._page = page
         self._is_paced = is_paced
+        if lookahead is not None and self._plan.next is not None:
+            number = self._plan.next.span.number
+            await self._id_of(number)  # loads the page
+            lookahead.advance(number, self._page)
         await self._read_first(has_begun=True)
 
     @property

@@ -10,27 +10,29 @@ from collections.abc import Iterator
 from typing import Any
 
 from dynafs.contents.download_plan import IdPage
-from dynafs.coordinator.prefetch import Prefetcher
+from dynafs.coordinator.prefetch import Prefetcher, Reading
 from dynafs.files.layout import Span
 
 #: Chunks are announced in steps of this size, whenever fewer bytes are ahead. That is work for four disks.
 STEP_BYTES = 16 << 20
 #: The same for small chunks.
 STEP_CHUNKS = 32
+#: The step for a slow client. There may be hundreds, and their chunks wait long in the page cache.
+PACED_STEP_BYTES = 4 << 20
 
 
 class Lookahead:
     """The chunks of one download that were announced, and those that follow."""
 
-    def __init__(self, prefetcher: Prefetcher, spans: Iterator[Span], *, is_whole: bool) -> None:
+    def __init__(self, prefetcher: Prefetcher, spans: Iterator[Span], reading: Reading) -> None:
         """Create the lookahead without announcing anything.
 
         spans: the byte range that the download needs of each chunk.
-        is_whole: the download reads whole chunks instead of slices.
         """
         self._prefetcher = prefetcher
         self._spans = spans
-        self._is_whole = is_whole
+        self._reading = reading
+        self._step_bytes = PACED_STEP_BYTES if reading is Reading.PACED else STEP_BYTES
         self._next = next(spans, None)
         #: the number of the chunk at which the next step is announced
         self._due = 0
@@ -55,14 +57,14 @@ class Lookahead:
         self._forget([(chunk_id, span) for chunk_id, span in self._announced if span.number < number])
         self._announced += step
         self._calls = [call for call in self._calls if not call.done()]
-        self._calls += self._prefetcher.begin(step, self._shares, is_whole=self._is_whole)
+        self._calls += self._prefetcher.begin(step, self._shares, self._reading)
 
     def _take_step(self, number: int, page: IdPage) -> list[tuple[bytes, Span]]:
         """Return the ids and spans of the next step, without the chunks before chunk `number`."""
         step: list[tuple[bytes, Span]] = []
         size_bytes = 0
         while self._next is not None and self._next.number < page.stop:
-            is_full = size_bytes >= STEP_BYTES or len(step) >= STEP_CHUNKS
+            is_full = size_bytes >= self._step_bytes or len(step) >= STEP_CHUNKS
             if is_full and len(step) > 1:
                 break
             span = self._next

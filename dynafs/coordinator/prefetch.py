@@ -13,6 +13,7 @@ Alternatives: fetching that far ahead would take 32 MiB for each download, and t
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Sequence
+from enum import Enum, auto
 from typing import Any
 
 from dynafs.coordinator.stripes.read import StripeReader
@@ -27,6 +28,14 @@ from dynafs.wire.messages.chunks import PieceRange, PrefetchChunks
 
 #: A link counts as slow until reads show otherwise, so one on the LAN gets a chunk this often.
 TRIAL_EVERY_S = 60.0
+
+
+class Reading(Enum):
+    """How a download reads its chunks: whole, in slices, or in the small ranges that a slow client has room for."""
+
+    WHOLE = auto()
+    SLICED = auto()
+    PACED = auto()
 
 
 class Prefetcher:
@@ -45,13 +54,13 @@ class Prefetcher:
         self._trial_s: dict[str, float] = {}
 
     def begin(
-        self, spans: Sequence[tuple[bytes, Span]], shares: Counter[str], *, is_whole: bool
+        self, spans: Sequence[tuple[bytes, Span]], shares: Counter[str], reading: Reading
     ) -> "list[asyncio.Future[Any]]":
         """Send prefetch requests and return their futures, which the caller cancels when it no longer needs them.
 
         spans: the id of each coming chunk, with the byte range that will be read.
         shares: {node: bytes of replicas assigned to it for this download}, updated in place.
-        is_whole: the download asks for whole chunks, which affects which erasure-coded fragments it reads.
+        reading: affects which erasure-coded fragments are read, and whether a fast disk gains from prefetching.
         """
         cluster = self._cluster
         ranges = defaultdict[str, list[PieceRange]](list)
@@ -64,13 +73,16 @@ class Prefetcher:
             may_be_coded = cluster.view.has_holders and is_codable(span.size_bytes)
             if may_be_coded:
                 origin = FragmentOrigin(chunk_id, span.size_bytes)
-                for part in self._stripes.parts_to_read(origin, *copy[1:], is_whole=is_whole and span.is_whole):
+                is_whole = reading is Reading.WHOLE and span.is_whole
+                for part in self._stripes.parts_to_read(origin, *copy[1:], is_whole=is_whole):
                     holder = cluster.by_read_preference(cluster.owners(part.piece_id))[0]
                     ranges[holder].append(part)
             if is_cold or not may_be_coded:
                 node = self._choose(chunk_id, shares)
                 shares[node] += span.stop - span.start
                 ranges[node].append(copy)
+        if reading is Reading.PACED and self._store.is_disk_fast():
+            ranges.pop(cluster.me, None)  # it needs no seeks, and the client may never take these bytes
         calls = [cluster.call(node, PrefetchChunks(parts)) for node, parts in ranges.items() if self._can_load(node)]
         for call in calls:
             call.add_done_callback(note_failure)

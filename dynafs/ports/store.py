@@ -247,6 +247,10 @@ class Chunks(Protocol):
         """Return whether a read of a range would wait for the disk; None if the piece is known not to be here."""
         ...
 
+    def is_disk_fast(self) -> bool:
+        """Return whether enough prefetches have shown that the disk is not slow."""
+        ...
+
     def is_disk_slow(self) -> bool:
         """Return whether recent prefetches have gone at the pace of a hard disk."""
         ...

@@ -50,6 +50,10 @@ class ChunkLoader:
         """See the port."""
         return self._slow_share > 0.5
 
+    def is_disk_fast(self) -> bool:
+        """Return whether enough loads have shown that the disk is not slow."""
+        return self._load_count >= JUDGED_COUNT and not self.is_disk_slow()
+
     def is_cold(self, wanted: PieceRange) -> bool | None:
         """See the port."""
         try:
@@ -95,7 +99,7 @@ class ChunkLoader:
 
     async def _load(self, piece_id: bytes, part: ChunkPlace) -> None:
         began_s = self._loop.time()
-        is_fast = self._load_count >= JUDGED_COUNT and not self.is_disk_slow()
+        is_fast = self.is_disk_fast()
         try:
             await self._disk.read(self._segments.read_through if is_fast else self._segments.load, part)
         finally:

@@ -119,6 +119,7 @@ class LocalStore:
         self._reader = chunks.reader
         self.prefetch = chunks.loader.prefetch
         self.is_cold = chunks.loader.is_cold
+        self.is_disk_fast = chunks.loader.is_disk_fast
         self.is_disk_slow = chunks.loader.is_disk_slow
         self.chunk_state = chunks.chunk_state
         self.chunk_size_bytes = chunks.chunk_size_bytes

@@ -13,6 +13,7 @@ from dynafs.storage.posix_disk import PosixFile
 from dynafs.wire.messages.chunks import PieceRange
 from dynafs.wire.segments import chunk_id_of
 from tests.support.coding import turn_code_on
+from tests.support.encryption import ENCRYPTION, turn_encryption_on
 from tests.support.file_requests import get, put
 from tests.support.waiting import until
 
@@ -39,9 +40,11 @@ def loads(monkeypatch):
     return found
 
 
-async def with_file(make_cluster, session, *, is_coded=False):
-    cluster = make_cluster(timeouts={"hedge_min_ms": 60_000, "request_s": 60})
+async def with_file(make_cluster, session, *, is_coded=False, is_encrypted=False):
+    cluster = make_cluster(timeouts={"hedge_min_ms": 60_000, "request_s": 60}, **ENCRYPTION)
     await cluster.start()
+    if is_encrypted:
+        await turn_encryption_on(cluster, for_all=True)
     if is_coded:
         await turn_code_on(cluster)
     for node in cluster.nodes.values():
@@ -104,3 +107,18 @@ async def test_only_a_disk_that_has_proved_fast_is_read_instead_of_advised(
         await store.put_chunk(chunk_id_of(chunk), bytes(16), NAME.key, chunk)
     await store.prefetch([PieceRange(chunk_id_of(chunk), 0, MIB) for chunk in chunks])
     assert len(loads) == count
+
+
+@pytest.mark.parametrize("case", ["plain", "coded", "encrypted", "fast disk"])
+async def test_paced_download_has_its_range_loaded_in_long_runs(make_cluster, session, loads, monkeypatch, case):
+    """A hard disk would otherwise seek for each small read. A fast one is spared what the client may never take."""
+    monkeypatch.setattr("dynafs.http.download.CROWD_COUNT", 0)
+    monkeypatch.setattr("dynafs.http.connections.feeder.FAST_S", -1)
+    monkeypatch.setattr(prefetch, "JUDGED_COUNT", 0 if case == "fast disk" else 1000)
+    monkeypatch.setattr(PosixFile, "read_through", PosixFile.start_reading)
+    cluster = await with_file(make_cluster, session, is_coded=case == "coded", is_encrypted=case == "encrypted")
+    async with session.get(cluster.file_url("demo/a"), headers={"Range": f"bytes={3 * MIB}-{9 * MIB - 1}"}) as response:
+        is_equal = await response.read() == BODY[3 * MIB : 9 * MIB]
+    assert is_equal
+    assert sum(size for _, size in loads) == pytest.approx(0 if case == "fast disk" else 6 * MIB, rel=0.03)
+    assert len(loads) <= 6

@@ -18,6 +18,7 @@ from contextlib import aclosing, suppress
 from functools import partial
 
 from dynafs.contents.download import Download, Piece
+from dynafs.contents.lookahead import Lookahead
 from dynafs.files import Version
 from dynafs.files.layout import SLICE_SIZE_BYTES
 from dynafs.http.connections.outflow import Outflow
@@ -75,6 +76,8 @@ class Feeder:
         #: the bytes sent since the client's speed was last judged, and its `waited_s` at that time
         self._measured_bytes = 0
         self._waited_before_s = outflow.waited_s()
+        #: the prefetching that all paced reads of the current range share
+        self._lookahead: Lookahead | None = None
         self._flushing: asyncio.Task[object] | None = None
 
     @property
@@ -97,7 +100,7 @@ class Feeder:
         self._is_paced = True
         self._outflow.limit_unsent(PACED_UNSENT_SIZE_BYTES_MAX)
         try:
-            self._download = await self._download.resume(self._next_ranges(), is_paced=True)
+            await self._read_on()
         except BaseException:
             self.close()
             raise
@@ -105,6 +108,7 @@ class Feeder:
     def close(self) -> None:
         """Release all that an opened feeder holds."""
         self._download.close()
+        self._close_lookahead()
         if self._pin is not None:
             self._pin.release()
         if self._flushing is not None:
@@ -219,6 +223,8 @@ class Feeder:
         start, stop = self._unsent.popleft()
         if start + sent_bytes < stop:
             self._unsent.appendleft((start + sent_bytes, stop))
+        else:
+            self._close_lookahead()
         if not self._is_paced:
             self._unpaced_bytes += sent_bytes
         self._measured_bytes += sent_bytes
@@ -244,7 +250,16 @@ class Feeder:
         return True
 
     async def _read_on(self) -> None:
-        self._download = await self._download.resume(self._next_ranges(), is_paced=self._is_paced)
+        if not self._is_paced:
+            self._close_lookahead()
+        elif self._lookahead is None:
+            self._lookahead = self._download.paced_lookahead(*self._unsent[0])
+        self._download = await self._download.resume(self._next_ranges(), self._lookahead, is_paced=self._is_paced)
+
+    def _close_lookahead(self) -> None:
+        if self._lookahead is not None:
+            self._lookahead.close()
+            self._lookahead = None
 
     def _next_ranges(self) -> Sequence[tuple[int, int]]:
         if not self._is_paced:
