@@ -1,4 +1,4 @@
-"""Direct I/O for large appends to a segment.
+"""Direct I/O, which bypasses the page cache, for large appends to a segment file.
 
 Problem: a large body is evicted from the page cache as soon as it is durable. Allocating, filling, writing back and
 freeing its pages then costs more than another copy of it.
@@ -17,10 +17,10 @@ from pathlib import Path
 
 from dynafs.wire.buffers import copy_into
 
-#: Of offsets, sizes and memory; a multiple of the logical block size of nearly all devices.
+#: Direct I/O needs aligned offsets, sizes and addresses. This is a multiple of the block size of nearly all devices.
 ALIGNMENT_BYTES = mmap.PAGESIZE
-#: Smallest body to write directly. The device is waited for once more than otherwise, which costs a smaller one more
-#: than it saves.
+#: Smallest body to write directly. A direct write waits for the device, in addition to the later sync. For a smaller
+#: body, that costs more than it saves.
 BODY_SIZE_BYTES_MIN = 512 << 10
 #: Largest direct write.
 BUFFER_SIZE_BYTES = 4 << 20
@@ -40,8 +40,11 @@ class DirectWriter:
         return self._fd >= 0 and max(map(len, buffers)) >= BODY_SIZE_BYTES_MIN
 
     def write(self, buffers: Sequence[memoryview], offset: int) -> int:
-        """Write the first whole pages of bytes that suit at an aligned offset; return their size, 0 if the file system
-        refuses. Raises OSError."""
+        """Write as many whole pages of the buffers as one call takes. Return their size, or 0 if direct I/O is refused.
+
+        Requires an aligned offset, and buffers that `suits` accepts.
+        Raises OSError.
+        """
         if self._buffer is None:
             self._buffer = _aligned_buffer()
         room = memoryview(self._buffer)

@@ -1,6 +1,9 @@
 """The disk as the store uses it: segment files, an index and threads.
 
-`posix_disk` implements it for the real disk; the simulator has an implementation that can lose unsynced data.
+Segments are large append-only files that hold the bytes of chunks. The index is an ordered key-value store for all
+else, divided into families (RocksDB's column families). Its entries are called rows, and its sorted files tables.
+
+`posix_disk` implements this for the real disk; the simulator has a disk that can lose unsynced data.
 """
 
 from abc import ABC, abstractmethod
@@ -22,16 +25,23 @@ from dynafs.storage.index.stored import decode_stored
 T = TypeVar("T")
 
 #: Contents of each family:
-#: records: bucket NUL path -> record. live: same keys -> listing row, only for records with files; `marker_rows`.
-#: by_partition: hash prefix and key -> digest of the record.
-#: chunks: id -> place. references: id + upload id -> time, bucket NUL path. quarantine: id -> place and time.
-#: hints: target and item -> time. trees: kind, level and number -> sum. node: facts about the node itself.
+#: - records: bucket NUL path -> record
+#: - live: the same keys -> listing row, only for records with files; see also `marker_rows`
+#: - by_partition: hash prefix and key -> digest of the record
+#: - chunks: chunk id -> place
+#: - trees: kind, level and number of a Merkle tree's node -> sum
+#: - references: chunk id and upload id -> time, bucket NUL path
+#: - quarantine: id of a damaged chunk -> place and time
+#: - hints: target node and item -> time
+#: - node: facts about the node itself
 FAMILIES = ("records", "live", "by_partition", "chunks", "trees", "references", "quarantine", "hints", "node")
 
 
 class ChunkPlace(NamedTuple):
-    """Location of a chunk's body: segment number, offset and stored size in bytes. plain_size_bytes: the size of the
-    chunk if the body is compressed, else None."""
+    """The location of a chunk's body: segment number, offset and stored size in bytes.
+
+    plain_size_bytes: the size of the chunk if the body is compressed, else None.
+    """
 
     segment: int
     offset: int
@@ -124,8 +134,10 @@ class SegmentFile(Protocol):
         ...
 
     def read_into(self, room: memoryview, offset: int, *, cached_only: bool = False) -> int:
-        """Fill `room` from an offset and return the number of bytes, 0 at the end. With cached_only, raise
-        BlockingIOError if the data is not in the page cache."""
+        """Fill `room` from an offset and return the number of bytes, 0 at the end.
+
+        cached_only: raise BlockingIOError instead of waiting for the disk.
+        """
         ...
 
     def close(self) -> None:
@@ -223,16 +235,20 @@ class Index(ABC):
         return True
 
     def load(self, family: str, keys: Sequence[bytes]) -> None:  # noqa: B027  for an index without a cache
-        """Read those rows into the cache that are not there. Other threads run in the meantime, and a thread that has
-        let them run waits for its next turn, so this is faster than a `get` for each."""
+        """Load the rows of these keys into the cache.
+
+        This is faster than a `get` for each, which would wait to get the interpreter lock back after every row.
+        """
 
     @abstractmethod
     def scan(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
         """Yield (key, value) from `start` on, in key order. Send a key into the generator to skip to it."""
 
     def scan_in_bulk(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
-        """Scan like `scan`, without filling the cache. For jobs that read many rows once: they would push out what
-        requests need, and make the cache take all of its memory."""
+        """Scan like `scan`, without filling the cache.
+
+        This is for jobs that read many rows once. They would evict what requests need, and grow the cache to its limit.
+        """
         return self.scan(family, start)
 
     def scan_briefly(
@@ -240,7 +256,7 @@ class Index(ABC):
         family: str,  # noqa: ARG002
         start: bytes,  # noqa: ARG002
     ) -> Generator[tuple[bytes, bytes], bytes | None, None]:
-        """Scan a few rows in the time that reading them by their keys takes. Raises ScanTooLong if that cannot be."""
+        """Scan a few rows as quickly as a `get` of each would be. Raises ScanTooLong if that is not possible."""
         raise ScanTooLong
 
     @abstractmethod
@@ -265,8 +281,11 @@ class Index(ABC):
 
     @property
     def state(self) -> str:
-        """Empty if the index is healthy; "damaged" after a checksum error, "failing" while it rejects writes, or
-        "obstructed" if that is because of an obstacle."""
+        """The health of the index, empty if all is well.
+
+        It is "damaged" after a checksum error, and "failing" while it rejects writes, or "obstructed" if the cause
+        of that is an `Obstacle`.
+        """
         return ""
 
     def size_bytes(self) -> int:
@@ -282,12 +301,16 @@ class Index(ABC):
         return 0
 
     def slices(self, family: str) -> KeySlices:  # noqa: ARG002
-        """Return the slices of a family, the same object until its tables change. Raises StoreFailed."""
+        """Return a family's division into key ranges, the same object until its tables change. Raises StoreFailed."""
         return KeySlices([], 0)
 
     def compact(self, family: str, first: bytes, last: bytes, *, is_last: bool = True, is_full: bool = True) -> None:  # noqa: B027
-        """Free the space of replaced rows between two keys. is_last: no other range follows. is_full: the disk
-        takes no uploads anyway, so it may use the ballast, which would stop them. Raises StoreError."""
+        """Free the space of replaced rows between two keys.
+
+        is_last: no other range follows.
+        is_full: the disk already refuses uploads, so the reserved space may be used, although that stops them.
+        Raises StoreError.
+        """
 
     def checkpoint(self, path: Path) -> None:  # noqa: ARG002
         """Write a consistent copy to a new directory. Raises StoreError."""
@@ -346,7 +369,10 @@ class Worker(Protocol):
 
 
 class DiskRoot(Protocol):
-    """The directory around index and segments."""
+    """The data directory's files outside the index and the segments.
+
+    They record how far the store has come (its `Position`), so that a start notices a copied or outdated index.
+    """
 
     #: a new name for this opening of the disk
     run: str
@@ -434,7 +460,10 @@ class Disk(Protocol):
         ...
 
     def make_room(self, size_bytes: int, *, was_refused: bool = False) -> None:
-        """Release reserved space if a write needs it. was_refused: the disk is full, whatever it reports."""
+        """Release reserved space if a write needs it.
+
+        was_refused: a write has failed for lack of space, so the disk is full whatever it reports.
+        """
         ...
 
     @property

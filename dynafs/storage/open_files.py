@@ -8,13 +8,19 @@ STORE_DESCRIPTORS_MAX = 1024
 
 def descriptor_limits() -> tuple[int, int]:
     """Return the soft and the hard limit of the process."""
-    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
-    soft, hard = (sys.maxsize if one == resource.RLIM_INFINITY else one for one in limits)
-    return soft, hard
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return _finite(soft), _finite(hard)
+
+
+def _finite(limit: int) -> int:
+    return sys.maxsize if limit == resource.RLIM_INFINITY else limit
 
 
 def store_descriptors() -> int:
-    """Return the descriptors reserved for a store: its tables, its segments, and a quarter for logs and other files."""
+    """Return how many descriptors are reserved for a store.
+
+    Half are for the index's table files, a quarter for segment files, and a quarter for logs and other files.
+    """
     _, hard = descriptor_limits()
     return min(STORE_DESCRIPTORS_MAX, hard // 4)
 

@@ -1,4 +1,8 @@
-"""The real disk: files of the operating system, RocksDB and threads."""
+"""The real implementation of the interfaces in `disk`: the operating system's files and threads, and RocksDB.
+
+Segments are the large append-only files that hold chunks. The ballast is a file that reserves space, and shrinks when
+the disk is full, so that the store can still delete and compact.
+"""
 
 import asyncio
 import ctypes
@@ -88,7 +92,7 @@ class PosixFile:
         return True
 
     def release_preallocated(self, size_bytes: int) -> None:
-        """Release the preallocated blocks after the written data."""
+        """Release the preallocated blocks by truncating the file. The caller must know that its data ends there."""
         if self._fd >= 0:
             os.ftruncate(self._fd, size_bytes)
 
@@ -117,8 +121,10 @@ class PosixFile:
         read_through(self._fd, offset, size_bytes)
 
     def read_into(self, room: memoryview, offset: int, *, cached_only: bool = False) -> int:
-        """Fill `room` from an offset. Raises BlockingIOError if cached_only is set and the data is not in the page
-        cache."""
+        """Fill `room` from an offset, and return the number of bytes.
+
+        cached_only: raise BlockingIOError instead of waiting for the disk.
+        """
         return self._read_cached(self._fd, room, offset) if cached_only else os.preadv(self._fd, [room], offset)
 
     def close(self) -> None:
@@ -145,10 +151,11 @@ class DirectFile(PosixFile):
         self._direct = DirectWriter(path)
 
     def write(self, buffers: Sequence[memoryview], offset: int) -> int:
-        """Write the first bytes at an offset and return their number."""
+        """Write some of the bytes at an offset, and return how many. The caller repeats this for the rest."""
         if self._direct is None or not self._direct.suits(buffers):
             return super().write(buffers, offset)
-        if unaligned_bytes := -offset % ALIGNMENT_BYTES:
+        unaligned_bytes = -offset % ALIGNMENT_BYTES
+        if unaligned_bytes:
             written = super().write(list(first_bytes(buffers, unaligned_bytes)), offset)
             # Left to the sync, these pages would send the head of a hard disk back, and then forward again.
             start_writeback(self._fd)
@@ -168,9 +175,12 @@ class PosixSegments:
     """Segment files in a directory, named with eight digits and `.segment`."""
 
     def __init__(self, path: Path, *, is_direct: bool = False) -> None:
-        """is_direct: large writes bypass the page cache, and so wait for the device."""
+        """Use an existing directory.
+
+        is_direct: large writes bypass the page cache, and so wait for the device.
+        """
         self._path = path
-        self._writer = DirectFile if is_direct else PosixFile
+        self._file_class = DirectFile if is_direct else PosixFile
         self._has_nowait = mount_of(path).kind not in KINDS_WITHOUT_NOWAIT
         self.open_files_max = open_segments_max()
 
@@ -184,7 +194,7 @@ class PosixSegments:
 
     def create(self, number: int) -> PosixFile:
         """Create an empty segment, durably, and open it for writing."""
-        file = self._writer(self._file_path(number), os.O_CREAT | os.O_EXCL | os.O_WRONLY)
+        file = self._file_class(self._file_path(number), os.O_CREAT | os.O_EXCL | os.O_WRONLY)
         try:
             sync_directory(self._path)
         except BaseException:
@@ -208,12 +218,15 @@ class PosixSegments:
         return self._file_path(number).stat().st_nlink > 1
 
     def truncate(self, number: int, size_bytes: int) -> None:
-        """Cut a segment to this size, unless a backup shares the file through a hard link."""
+        """Cut a segment to this size, unless a backup shares the file through a hard link.
+
+        Nothing else is checked here: the caller must know from the index that no chunk lies beyond that size.
+        """
         if not self.is_shared(number) and size_bytes < self.size_bytes(number):
             os.truncate(self._file_path(number), size_bytes)
 
     def remove(self, number: int) -> None:
-        """Remove a segment, durably."""
+        """Remove a segment, durably. The caller must know from the index that no chunk lies in it."""
         self._file_path(number).unlink(missing_ok=True)
         sync_directory(self._path)
 
@@ -230,15 +243,15 @@ class ThreadWorker:
 
     def __init__(self, name: str) -> None:
         self.lock = threading.Lock()
-        self._bell = threading.Lock()
+        self._signal = threading.Lock()
         self._is_waiting = False
-        self._bell.acquire()
+        self._signal.acquire()
         self._name = name
         self._loop = asyncio.get_running_loop()
         self._thread: threading.Thread | None = None
 
     def start(self, run: Callable[[], None]) -> None:
-        """Run a function in the thread, in the caller's context: that tells to which node a bug belongs."""
+        """Run a function in the thread, with the caller's context variables, so that its errors name the right node."""
         self._thread = threading.Thread(target=copy_context().run, args=(run,), name=self._name, daemon=True)
         self._thread.start()
 
@@ -246,13 +259,13 @@ class ThreadWorker:
         """Wake the thread from `wait`."""
         if self._is_waiting:
             self._is_waiting = False
-            self._bell.release()
+            self._signal.release()
 
     def wait(self) -> None:
         """Release the lock until `wake`, then acquire it again."""
         self._is_waiting = True
         self.lock.release()
-        self._bell.acquire()
+        self._signal.acquire()
         self.lock.acquire()
 
     def pause(self, pause_s: float) -> None:
@@ -281,10 +294,11 @@ class PosixDisk:
     """The disk under a data directory. Create it inside a running event loop."""
 
     def __init__(self, directory: DataDirectory, settings: StorageSettings) -> None:
+        """Open the index and the segments. Raises StoreError."""
         self._directory = directory
         self._path = directory.pin()
-        self._is_split = directory.index_home != directory.path
-        self._index_home = directory.pin(directory.index_home) if self._is_split else self._path
+        self._has_separate_index = directory.index_home != directory.path
+        self._index_home = directory.pin(directory.index_home) if self._has_separate_index else self._path
         position = directory.open_position()
         hold_index(directory.index_home, position.noted)
         try:
@@ -294,7 +308,7 @@ class PosixDisk:
             raise StoreFailed(error.message.replace(str(self._index_home), str(directory.index_home))) from error
         name_index(index_path, directory.identity)
         # Compaction needs space on the device of the segments.
-        self._ballast = Ballast(self._path / BALLAST_FILE, 0) if self._is_split else self.index.ballast
+        self._ballast = Ballast(self._path / BALLAST_FILE, 0) if self._has_separate_index else self.index.ballast
         self._ballast.make_room()
         self.segments = PosixSegments(
             self._path / directory.segments_path.name, is_direct=settings.durability == "fsync"
@@ -302,11 +316,13 @@ class PosixDisk:
         self._refuse_foreign_segments()
         self.root = PosixRoot(directory, position, self.index.checkpoint)
         self._loop = asyncio.get_running_loop()
-        self._readers = ThreadPoolExecutor(READER_THREADS, "store-read", _adopt, (copy_context(),))
+        self._readers = ThreadPoolExecutor(READER_THREADS, "store-read", _adopt_context, (copy_context(),))
         self.activity = DiskActivity(time.monotonic)
 
     def _refuse_foreign_segments(self) -> None:
-        if (number := foreign_segment(self.index, self.segments)) is None:
+        """Close the index and raise StoreRefused if it and the segments are from different data directories."""
+        number = foreign_segment(self.index, self.segments)
+        if number is None:
             return
         self.index.close()
         self._ballast.close()
@@ -319,13 +335,13 @@ class PosixDisk:
     def room_bytes(self) -> tuple[int, int]:
         """Return (size of the file system, free space available to the node)."""
         if self.is_exhausted:
-            # No write may come that would let the ballast grow back.
+            # Let the ballast grow back if space was freed. Writes also do that, but there may be none.
             self.make_room(0)
         return _room_bytes(self._path)
 
     def index_room_bytes(self) -> tuple[int, int] | None:
         """Return the same for the index, None unless it has a directory of its own."""
-        if not self._is_split:
+        if not self._has_separate_index:
             return None
         if self.index.ballast.is_short:
             self.index.ballast.make_room()
@@ -351,7 +367,11 @@ class PosixDisk:
         """Return what keeps the store from creating files now, other than a lack of space."""
         directory = self._directory
         folders = (directory.path, directory.segments_path, directory.index_home, directory.index_path)
-        return next(filter(None, map(obstacle_in, dict.fromkeys(folders))), self.index.obstacle)
+        index_obstacle = self.index.obstacle
+        for folder in dict.fromkeys(folders):
+            if obstacle := obstacle_in(folder):
+                return obstacle
+        return index_obstacle
 
     def temporary_file(self) -> RawIOBase:
         """Return an empty file without a name, on the device of the segments."""
@@ -375,8 +395,8 @@ class PosixDisk:
         self._directory.close()
 
 
-def _adopt(context: Context) -> None:
-    """Give a thread the variables of a context, which tell to which node its failures belong."""
+def _adopt_context(context: Context) -> None:
+    """Copy context variables into the current thread, so that its errors name the right node."""
     for variable, value in context.items():
         variable.set(value)
 

@@ -1,13 +1,15 @@
 """Loads the chunks that downloads are about to read into the page cache, in long runs.
 
-Problem: a download reads a slice at a time, and between two of them the head of a hard disk leaves for other clients.
+A piece is a whole replica of a chunk, or one of its erasure-coded fragments. It is cold if it is not in the page cache.
+
+Problem: a download reads a slice at a time, and between two slices a hard disk seeks away to serve other clients.
 
 Rule: the ranges of one request are loaded in the order of the disk, one request after the other. The queue is here and
-not at the device, where syncs and small reads would wait behind it. A read does not wait for its turn: it loads the
-range that was asked of its chunk itself. Nothing is verified, and errors are left for the read to find.
+not at the device, where syncs and small reads would wait behind it. A read does not wait for its turn: it starts the
+load of its own piece at once. Nothing is verified, and errors are left for the read to find.
 
-A disk that has proved fast is simply read. Advice fills the page cache with single pages, where a read gets large
-folios, from which every later download copies a quarter faster.
+The loads are timed to tell slow disks from fast ones. A load uses posix_fadvise(2) until the disk has proved fast, and
+then a plain read. That fills the page cache in larger units (folios), from which downloads copy a quarter faster.
 """
 
 import asyncio
@@ -39,15 +41,18 @@ class ChunkLoader:
         self._segments = segments
         self._rows = rows
         self._loop = asyncio.get_running_loop()
+        #: held by the request whose ranges are being loaded
         self._turn = asyncio.Lock()
-        #: {piece id: what is to be loaded of it}, and the loads that have begun
+        #: {piece id: the stored range that waits to be loaded}
         self._waiting: dict[bytes, ChunkPlace] = {}
+        #: {piece id: its running load}
         self._loading: dict[bytes, asyncio.Task[None]] = {}
+        #: moving average of the share of loads that were slow
         self._slow_share = 0.0
         self._load_count = 0
 
     def is_disk_slow(self) -> bool:
-        """See the port."""
+        """Return whether most recent loads went at the pace of a hard disk."""
         return self._slow_share > 0.5
 
     def is_disk_fast(self) -> bool:
@@ -55,7 +60,7 @@ class ChunkLoader:
         return self._load_count >= JUDGED_COUNT and not self.is_disk_slow()
 
     def is_cold(self, wanted: PieceRange) -> bool | None:
-        """See the port."""
+        """Return whether a read of a range would wait for the disk, or None if the piece is known not to be here."""
         try:
             place = self._disk.index.chunk(wanted.piece_id, cached_only=True)
         except (NotCached, StoreError):
@@ -67,37 +72,43 @@ class ChunkLoader:
         return piece_id in self._waiting or piece_id in self._loading
 
     async def prefetch(self, ranges: Sequence[PieceRange]) -> None:
-        """See the port."""
-        if not (parts := await self._cold_parts(ranges)) or len(self._waiting) >= WAITING_MAX:
+        """Load the cold ranges among these, after those of earlier requests. Raises StoreError."""
+        parts = await self._cold_parts(ranges)
+        if not parts or len(self._waiting) >= WAITING_MAX:
             return
         self._waiting |= parts
         try:
             async with self._turn:
-                for piece_id in sorted(parts, key=lambda one: parts[one][:2]):
+                for piece_id in sorted(parts, key=lambda piece: (parts[piece].segment, parts[piece].offset)):
                     await self.load_now(piece_id)
         finally:
             for piece_id in parts:
                 self._waiting.pop(piece_id, None)
 
     async def _cold_parts(self, ranges: Sequence[PieceRange]) -> dict[bytes, ChunkPlace]:
+        """Return {piece id: where its range is stored} for the cold ranges, after loading their index rows."""
         parts = {}
-        cold = [one for one in ranges if self.is_cold(one)]
-        if (loading := self._rows.load(("chunks", one.piece_id) for one in cold)) is not None:
+        cold = [wanted for wanted in ranges if self.is_cold(wanted)]
+        loading = self._rows.load(("chunks", wanted.piece_id) for wanted in cold)
+        if loading is not None:
             await loading
         for wanted in cold:
             with suppress(NotCached):
-                if (place := self._disk.index.chunk(wanted.piece_id, cached_only=True)) is not None:
+                place = self._disk.index.chunk(wanted.piece_id, cached_only=True)
+                if place is not None:
                     parts[wanted.piece_id] = _stored_part(place, wanted)
         return parts
 
     async def load_now(self, piece_id: bytes) -> None:
-        """Return when what was asked of a piece is loaded, if anything was."""
-        if (part := self._waiting.pop(piece_id, None)) is not None and piece_id not in self._loading:
+        """Start a piece's load if it is still queued, and wait for it. Return at once if there is none."""
+        part = self._waiting.pop(piece_id, None)
+        if part is not None and piece_id not in self._loading:
             self._loading[piece_id] = asyncio.create_task(self._load(piece_id, part))
         if (load := self._loading.get(piece_id)) is not None:
             await asyncio.shield(load)
 
     async def _load(self, piece_id: bytes, part: ChunkPlace) -> None:
+        """Load a range in a disk thread, and judge the disk by the time that it takes."""
         began_s = self._loop.time()
         is_fast = self.is_disk_fast()
         try:
@@ -115,7 +126,7 @@ class ChunkLoader:
 
 
 def _stored_part(place: ChunkPlace, wanted: PieceRange) -> ChunkPlace:
-    """Return where a range is stored. Only the frames of a compressed chunk could tell, so it is all of that."""
+    """Return where a range is stored. For a compressed chunk that is unknown without a read, so all of it counts."""
     start = wanted.start
     stop = min(wanted.stop, place.size_bytes)
     if place.is_compressed or start >= stop:
