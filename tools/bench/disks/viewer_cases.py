@@ -4,7 +4,7 @@ import socket
 import statistics
 import time
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor, wait
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
 from http.client import HTTPException, HTTPResponse
 from typing import NamedTuple
@@ -25,7 +25,9 @@ PAUSED_VIEWERS = 12
 NOTICE_S = 2
 #: The time between the arrivals of two viewers.
 ARRIVAL_S = 0.1
-PUT_PAUSE_S = 0.5
+#: The number is fixed, because their seeks count too.
+PUTS = 11
+PUT_PAUSE_S = 0.8
 #: The size of a read and of a viewer's receive buffer. With a default buffer, loopback would take much of a film.
 BLOCK_BYTES = 128 * KIB
 
@@ -49,12 +51,13 @@ def viewers(bench: Bench) -> Sample:
         time.sleep(NOTICE_S)
         before = bench.work
         playing = [pool.submit(_play, bench, film, number * ARRIVAL_S) for number, film in enumerate(films)]
-        while wait(playing, PUT_PAUSE_S).not_done:
+        for _ in range(PUTS):
+            time.sleep(PUT_PAUSE_S)
             file = new_file("beside", SMALL)
             puts.make(writer, "PUT", bench.store.url("PUT", file.target), file)
+        viewings = [future.result() for future in playing]
         work = bench.work.since(before)
     puts.check()
-    viewings = [future.result() for future in playing]
     return {
         **cost(work),
         "start_s": max(viewing.start_s for viewing in viewings),
