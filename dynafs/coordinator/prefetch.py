@@ -78,7 +78,7 @@ class Prefetcher:
                     holder = cluster.by_read_preference(cluster.owners(part.piece_id))[0]
                     ranges[holder].append(part)
             if is_cold or not may_be_coded:
-                node = self._choose(chunk_id, shares)
+                node = self._choose(chunk_id, shares, reading)
                 shares[node] += span.stop - span.start
                 ranges[node].append(copy)
         if reading is Reading.PACED and self._store.is_disk_fast():
@@ -88,16 +88,16 @@ class Prefetcher:
             call.add_done_callback(note_failure)
         return calls
 
-    def _choose(self, chunk_id: bytes, shares: Counter[str]) -> str:
+    def _choose(self, chunk_id: bytes, shares: Counter[str], reading: Reading) -> str:
         """Pick the owner that will serve a chunk, and note it in `chosen` if it is a peer.
 
         That is the preferred owner. If it is this node and its disk is slow, the eligible owner with the smallest share
-        of the download is picked.
+        of the download is picked. A paced download stays here, because each of its small reads would take a call.
         """
         cluster = self._cluster
         owners = cluster.by_read_preference(cluster.owners(chunk_id))
         node = owners[0]
-        if node == cluster.me and self._store.is_disk_slow():
+        if node == cluster.me and reading is not Reading.PACED and self._store.is_disk_slow():
             # Ties go to this node, so an object that is read often ends up in the local page cache.
             node = min([node, *filter(self._can_share, owners[1:])], key=shares.__getitem__)
             self._trial_s[node] = cluster.loop.time() + TRIAL_EVERY_S
