@@ -8,7 +8,7 @@ from dynafs.mirror.ledger import identity_of
 from dynafs.mirror.listed import EXPIRED
 from dynafs.mirror.omissions import Omissions, StartOver
 from dynafs.mirror.pairing import Pairs, has_gaps, is_later, without_idle_markers
-from dynafs.mirror.report import MirrorFailed
+from dynafs.mirror.report import NOT_DELETED, MirrorFailed
 from dynafs.mirror.s3.attributes import read_attributes
 from dynafs.mirror.s3.endpoint import RETRY_DELAYS_S, RequestFailed, Response
 from dynafs.mirror.s3.folder import NULL_ID, Entry, newest_file
@@ -294,7 +294,10 @@ class _Attempt:
         if not extras:
             return []
         may_delete = (self._deletable or set()).issuperset(_identities(extras))
-        if not may_delete or self._omissions.may_include(extras) or not self._is_source_confirmed():
+        may_be_copies = self._omissions.may_include(extras)
+        if not may_delete or may_be_copies or not self._is_source_confirmed():
+            if self._options.delete and not may_be_copies:
+                self._context.note(self._key, NOT_DELETED)
             self._context.note(self._key, "kept: objects or versions that only the target has")
             self._settings.has_surplus = True
             return []

@@ -14,7 +14,7 @@ from dynafs.mirror.guards import OVERLAP, are_nested
 from dynafs.mirror.ledger import Ledger
 from dynafs.mirror.locations import Location
 from dynafs.mirror.options import Options
-from dynafs.mirror.report import MirrorFailed, Report
+from dynafs.mirror.report import NOT_DELETED, MirrorFailed, Report
 from dynafs.mirror.s3.endpoint import Endpoint, EndpointFailed
 from dynafs.mirror.s3.folder import Folder, digest_of
 
@@ -60,6 +60,9 @@ class Mirror:
             report.error(error.url, str(error))
         if not report.errors and not self._options.dry_run:
             self.ledger.complete_pass(started_s)
+        # Only now, because what is left over makes the backup no older.
+        if left := report.notes.get(NOT_DELETED):
+            report.error(", ".join(left.examples), f"{left.text}; run the command again")
 
     def _mirror(self, bucket: str, name: str, report: Report) -> None:
         source = Folder(self._from, bucket, self._source.prefix)

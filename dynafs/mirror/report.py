@@ -16,6 +16,8 @@ NEVER_CARRIED = (
     "incomplete multipart uploads, and all but the newest sibling in a keep-both bucket",
     "access keys, quotas and other settings outside the S3 API: see `dynafs export`",
 )
+#: The note on what --delete has had to leave to the next pass.
+NOT_DELETED = "not deleted: objects or versions that changed on either side during the pass"
 
 Count = Literal[
     "listed", "files", "files_done", "copied", "copied_bytes", "delete_markers", "updated", "deleted", "settings",

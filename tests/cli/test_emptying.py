@@ -117,7 +117,7 @@ async def test_rm_keeps_and_reports_later_writes(client, monkeypatch, method, op
     before_listing(monkeypatch, method, PATHS[-1], write)
     code, _, err = await dynafs("rm", "-r", "--yes", *options, "work/a", "work/b", url=client.url)
     left = await versions(client) if options else list(await current(client, "work"))
-    assert (code, left) == (0, ["b/again", "b/late"])
+    assert (code, left) == (1, ["b/again", "b/late"])
     assert "kept 2 objects dated after this command began, such as work/b/again" in err
 
 

@@ -34,9 +34,11 @@ async def test_file_replaced_just_before_its_delete_stays(here, there, bucket, t
         return await forward()
 
     async with link(there, write_first) as url:
-        report = await mirror(f"here:{bucket}", url, "--delete", "--force")
+        report = await mirror(f"here:{bucket}", url, "--delete", "--force", code=1)
     assert (await there.history(bucket))[-1:] == "b"
     assert report["counts"]["deleted"] == 0
+    assert "not deleted" in report["errors"][0]["message"]
+    assert report["last_complete_pass"]
 
 
 @pytest.mark.parametrize("is_replaced", [False, True])
@@ -52,7 +54,7 @@ async def test_target_without_conditional_deletes_is_asked_again(here, there, bu
         return web.Response(status=501) if has_conditions(request) else await forward()
 
     async with link(here, write_meanwhile) as source, link(there, refuse_conditions) as target:
-        await mirror(f"{source}/{bucket}", target, "--delete", "--force")
+        await mirror(f"{source}/{bucket}", target, "--delete", "--force", code=int(is_replaced))
     assert await there.history(bucket) == ("b" if is_replaced else "")
 
 

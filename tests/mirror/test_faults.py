@@ -99,17 +99,17 @@ async def test_write_that_arrives_after_its_retry_adds_no_version(here, there, b
 
 
 @pytest.mark.parametrize(
-    ("status", "body", "code"),
+    ("status", "body"),
     [
-        (500, "", 1),
-        (403, "", 1),
-        (200, "<html>Welcome</html>", 1),
-        (200, "<ListBucketResult><IsTruncated>false</IsTruncated><Cont", 1),
-        (200, "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>", 1),
-        (200, "<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>", 0),
+        (500, ""),
+        (403, ""),
+        (200, "<html>Welcome</html>"),
+        (200, "<ListBucketResult><IsTruncated>false</IsTruncated><Cont"),
+        (200, "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>"),
+        (200, "<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>"),
     ],
 )
-async def test_bad_listing_deletes_nothing(here, there, bucket, status, body, code):
+async def test_bad_listing_deletes_nothing(here, there, bucket, status, body):
     for store, name in ((here, bucket), (there, f"{bucket}-copy")):
         await store.create(name)
         await store.write(name, "a")
@@ -118,7 +118,7 @@ async def test_bad_listing_deletes_nothing(here, there, bucket, status, body, co
         return web.Response(status=status, text=body) if "list-type" in request.query else await forward()
 
     async with link(here, spoil) as url:
-        await mirror(f"{url}/{bucket}", f"there:{bucket}-copy", "--delete", "--force", code=code)
+        await mirror(f"{url}/{bucket}", f"there:{bucket}-copy", "--delete", "--force", code=1)
     assert await there.history(f"{bucket}-copy") == "a"
 
 

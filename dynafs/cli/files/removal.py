@@ -147,6 +147,7 @@ async def _delete_all(
                     err.warn(f"the undo misses objects that were written after this command began, such as {name}")
                     del undo_ms[name.bucket]
             total.add(await delete_files(deletes, names, advance, {str(name): one.etag for name, one in batch}))
+    total.code = max(total.code, found.exit_code)
     return total
 
 

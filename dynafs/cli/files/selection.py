@@ -7,6 +7,7 @@ from typing import Generic, TypeVar
 
 from dynafs.api.deletes import DELETES_MAX
 from dynafs.cli.files.folders import is_within
+from dynafs.cli.output import EXIT_REFUSED
 from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
 from dynafs.client.cutoff import Cutoff
@@ -58,6 +59,11 @@ class Selection(Generic[T]):
     def count(self) -> int | None:
         """Of all files, None if it is unknown."""
         return len(self.first) if self.is_whole else None
+
+    @property
+    def exit_code(self) -> int:
+        """A failure if `files` has left out newer ones, since the folders are then not empty."""
+        return EXIT_REFUSED if self.cutoff is not None and self.cutoff.kept else 0
 
     async def files(self, client: DynafsClient) -> AsyncIterator[tuple[FileName, T]]:
         """Yield all files: exactly those that were counted, or else those of a new listing up to the cutoff."""

@@ -65,6 +65,7 @@ class Purge(NamedTuple):
                 total.add(await self._remove(client, dict(batch)))
                 for _ in batch:
                     advance()
+        total.code = max(total.code, found.exit_code)
         return total
 
     async def _remove(self, client: DynafsClient, files: Mapping[FileName, list[VersionEntry]]) -> Outcome:
