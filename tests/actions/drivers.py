@@ -25,19 +25,22 @@ _START = """async ([module, bucket]) => {
     const { signal } = leaving;
     // A view returns no promise of its actions. One has ended when the dialog that it opened is closed.
     const showUntilSaved = async (fill) => {
-        const view = document.body.appendChild(document.createElement("dialog"));
+        const view = openView();
         const saved = untilClosed();
-        view.show();
         await fill(view);
         await saved;
     };
     const untilClosed = () => new Promise((end) => document.addEventListener("close", end, { capture: true, signal }));
+    const until = async (isSo) => {
+        while (!signal.aborted && !(await isSo())) await new Promise((resolve) => setTimeout(resolve, 30));
+    };
+    const openView = () => Object.assign(document.body.appendChild(document.createElement("dialog")), { open: true });
     (async () => { CALL })().catch(notes.noteFailure).then(() => (state.hasEnded = true));
 }"""
 _OUTCOME = """async () => {
     for (;;) {
         const texts = (selector) => [...document.querySelectorAll(selector)].map((one) => one.textContent);
-        const notices = texts(".note, dialog h1").filter((text) => /^(Kept|Not all|Replace \\d)/.test(text));
+        const notices = texts(".note, dialog h1").filter((text) => /^(Kept|Not all|Partly|Replace \\d)/.test(text));
         const failure = [...texts("dialog [role=alert], .note.failure"), ...notices].join("");
         if (failure || action.hasEnded) return failure;
         await new Promise((resolve) => setTimeout(resolve, 30));
@@ -67,7 +70,7 @@ def console(module, call, *steps):
     """call: JavaScript, with the module as `it`. steps: a button, [a box to check], or (a field, its text)."""
 
     async def run(scene):
-        await scene.page.evaluate(_START.replace("CALL", call), [module, scene.bucket])
+        await scene.page.evaluate(_START.replace("CALL", scene.expand(call)), [module, scene.bucket])
         dialog = scene.page.locator("dialog[open]").last
         for step in steps:
             match step:

@@ -9,6 +9,7 @@ from tests.actions.drivers import command, console, request
 from tests.actions.table import COPIED, HAS_POLICY, STATEMENT, TAGS, Rival, Row, edit, target, write
 from tests.migration.exports import REAL
 from tests.support.encryption import MASTER_KEY, turn_encryption_on
+from tests.support.waiting import until
 
 FIRST_SECRET = "the-first-secret-of-a-key"
 OUR_SECRET = "our-own-secret-of-a-key"
@@ -32,6 +33,25 @@ async def saved_key(scene):
     (scene.folder / "master.key").touch(0o600)
     (scene.folder / "master.key").write_text(MASTER_KEY)
     await turn_encryption_on(scene.cluster)
+
+
+async def next_store_key(scene):
+    scene.words["$K"] = str((await scene.other.encryption()).store_keys + 1)
+
+
+async def new_weight(scene):
+    """Each of the three nodes has all data, so the commit moves none."""
+    scene.words["$W"] = f"1.0{(await scene.other.ring_plan()).epoch}1"
+    assert not await scene.command("ring stage weight n2 $W")
+
+
+async def commit_ring(scene):
+    async def is_stable():
+        return (await scene.other.transfers()).step == "stable"
+
+    failure = await scene.command("ring commit --yes")
+    await until(is_stable, 60)
+    return failure
 
 
 async def s3_profile(scene):
@@ -115,13 +135,16 @@ COMMANDS = [
          saved_key, at="/encryption"),
     edit("encryption bucket", command("encryption bucket $B on"), '"is_on":true', TAGS, saved_key,
          at="/buckets/$B/encryption"),
+    edit("encryption rotate", command("encryption rotate --saved-key $L/master.key"), '"store_keys":$K,', STAGED,
+         UNSTAGE, saved_key, next_store_key, at="/encryption"),
     Row("mirror", command(f"{MIRROR} $B:$B/e"), COPIED, write("e/a"), (s3_profile,),
         (command(f"{MIRROR}/d $B:$B/d --delete --force"),)),
-    # A pass leaves an object that has changed since its listing to the next pass, and that is no failure.
-    Row("mirror: delete", command(f"{MIRROR} $B:$B/e --delete --force"), COPIED | {"e/c": None}, write("e/b"),
-        (s3_profile, request("/files/$B/e/b", "extra"), request("/files/$B/e/c", "extra"))),
+    Row("mirror: delete", command(f"{MIRROR} $B:$B/e --delete --force"), COPIED | {"e/b": None}, write("e/b"),
+        (s3_profile, request("/files/$B/e/b", "extra"))),
     staging("ring stage weight", "n1 1.25", '"weight":1.25'),
     staging("ring stage zone", "n1 ours", "ours"),
+    Row("ring commit", commit_ring, {"/ring/plan": '"staged":[]', "/ring": '"weight":$W'}, TAGS,
+        (UNSTAGE, new_weight), has_objects=False),
     edit("ring clear", command("ring clear"), '"staged":[]', TAGS, UNSTAGE, STAGED.run, at="/ring/plan"),
     edit("ring healing", command("ring healing off"), '"is_on":false', STAGED, UNSTAGE,
          request("/ring/healing", {"is_on": True}), at="/ring/healing"),

@@ -17,8 +17,9 @@ OBJECTS = {"d/a": "outer", "d/d/a": "inner", "d2/a": "neighbour"}
 LOCAL_FILES = {"up/a": "mine", "up/sub/a": "my other"}
 
 
-def is_change(request):
+def is_change(request, body):
     is_question = request.path.endswith(("/preview", "/validate")) or request.query.get("dry_run") == "true"
+    is_question |= b'"dry_run":true' in body
     return request.method not in ("GET", "HEAD") and not is_question
 
 
@@ -36,14 +37,14 @@ class Relay:
 
     def reset(self):
         self.before_change = None
-        self.fails = lambda _: False
+        self.fails = lambda *_: False
 
     async def forward(self, request):
         body = await request.read()
-        if self.fails(request):
+        if self.fails(request, body):
             return web.json_response({"error": {"code": "internal_error", "message": "it broke"}}, status=500)
         async with self._turn:
-            if self.before_change and is_change(request):
+            if self.before_change and is_change(request, body):
                 await self.before_change()
                 self.before_change = None
         is_s3 = request.headers.get("Authorization", "").startswith("AWS4")
@@ -111,8 +112,8 @@ class Scene:
                 return f"{key} {self.keys('n3').secret_of(key)}"
             return None
         route = self.expand(f"/v1{place}" if place.startswith("/") else f"/v1/files/$B/{place}")
-        async with self.other.request("GET", route, statuses=(200, 404)) as response:
-            return await response.text() if response.status == 200 else None
+        async with self.other.request("GET", route, statuses=(200, 300, 404)) as response:
+            return await response.text() if response.status != 404 else None
 
     async def unmet(self, facts):
         """Return what is at the places that differ. facts: {place: a part of its text, !what it lacks, or None}."""

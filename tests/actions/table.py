@@ -1,7 +1,9 @@
 """Every command, fsspec call and console action that deletes, overwrites or edits a setting."""
 
+import asyncio
 import json
 from collections.abc import Callable
+from datetime import UTC, datetime
 from typing import NamedTuple
 
 from tests.actions.drivers import command, console, fsspec, request
@@ -25,7 +27,7 @@ def setting(name, body, sign):
 class Row(NamedTuple):
     """name: as in `test_inventory`, then perhaps a colon and a variant. done: the facts of the finished job.
     rival: what must survive it. An action that is told to replace something unread has a rival beside its target.
-    overlaps: variants that must fail, since their names collide."""
+    overlaps: variants that must fail, since their names collide. policy: of the bucket."""
 
     name: str
     run: Callable
@@ -34,6 +36,7 @@ class Row(NamedTuple):
     before: tuple = ()
     overlaps: tuple = ()
     has_objects: bool = True
+    policy: dict | None = None
 
 
 def edit(name, run, sign, rival=None, *before, at="settings"):
@@ -61,7 +64,8 @@ def delete(path, pause=""):
 
 TAGS = setting("tags", {"tags": {"theirs": "1"}}, "theirs")
 QUOTA = setting("quota", {"size_bytes_max": 987654321}, "987654321")
-RULE = setting("lifecycle", {"rules": [{"id": "theirs", "prefix": "t/", "expire_days": 9}]}, "theirs")
+THEIR_RULE = {"id": "theirs", "prefix": "t/", "expire_days": 9}
+RULE = setting("lifecycle", {"rules": [THEIR_RULE]}, "theirs")
 OUR_EVENTS = {"target": "$B", "prefix": "ours/"}
 THEIR_EVENTS = {"target": "$B", "prefix": "theirs/"}
 VERSIONED = request("/buckets/$B/versioning", {"status": "enabled"})
@@ -80,11 +84,40 @@ REPLACE = ["Replace them"]
 DEEPER = (request("/files/$B/d/d/d/a", "deepest"),)
 DELETED = (VERSIONED, request("/files/$B/d/a", "", "DELETE"))
 MARKER = "{bucket}, [{path: 'd/a', is_delete_marker: true}]"
+OUR_RULE = {"id": "ours", "prefix": "ours/", "expire_days": 5}
+WAITING = request("/buckets/$B/lifecycle", {"rules": [OUR_RULE]})
+SECOND_RULE = setting("lifecycle", {"rules": [OUR_RULE, THEIR_RULE]}, "theirs")
+WAIT = "/buckets/$B/lifecycle/wait"
 TWINS = ["$B/d/a", "$B/d/d/a"]
 
 
 async def target(scene):
     await scene.other.set_target(scene.bucket, f"{scene.url}/hook")
+
+
+async def point_in_time(scene):
+    await asyncio.sleep(0.01)
+    scene.words["$T"] = datetime.now(UTC).isoformat(timespec="milliseconds")
+    await asyncio.sleep(0.01)
+
+
+def waiting_rule(*steps, meanwhile=""):
+    call = f"""const wait = await it.readWait(bucket, signal); {meanwhile};
+        await new Promise((end) => openView().append(...it.waitNotice(bucket, wait, end)))"""
+    return console("files/rule_waits.js", call, *steps)
+
+
+async def resume_upload(scene):
+    """Choose the file of an interrupted upload again, which the user had allowed to replace `d/a`."""
+    call = """localStorage.clear();
+        const {remember} = await load('transfers/unfinished.js');
+        remember('cut-off', bucket, 'd/a', new File(['mine'], 'a'), true, (await row('d/a')).etag);
+        const transfers = new (await load('transfers/queue.js')).Transfers();
+        it.showTransfers({view: openView(), transfers, signal});
+        await until(() => ['stored', 'failed'].includes(transfers.all[0]?.state));
+        if (transfers.all[0].problem) notes.note(transfers.all[0].problem, {isFailure: true})"""
+    scene.page.once("filechooser", lambda chooser: chooser.set_files(scene.folder / "up/a"))
+    return await console("transfers/tray.js", call, "Choose…")(scene)
 
 
 # fmt: off
@@ -193,6 +226,26 @@ CONSOLE = [
                 await showUntilSaved(async (view) => view.append(it.tagsSection(scope, await row('d/a'))))""",
                 "Edit tags", "Add a tag", ("Key", "ours"), "Save"),
         {"/tags/$B/d/a": "ours"}, write("d/a")),
+    # The whole folder goes back, so a write during the question survives as a version.
+    Row("files/history/restore.js",
+        console("files/history/restore.js",
+                """it.restoreFolder({bucket, prefix: 'd/', signal: AbortSignal.abort()}, '$T');
+                await until(() => document.querySelector('dialog[aria-label=Restored]'))""", "Restore"),
+        {"d/a": "outer", "d/d/d/a": None}, Rival(BESIDE.run, {"/versions/$B/d/b": '"size_bytes":6'}),
+        (VERSIONED, point_in_time, write("d/a").run, *DEEPER)),
+    Row("files/rule_waits.js: cancel", waiting_rule("Cancel change"), {"settings": "!ours/"},
+        Rival(SECOND_RULE.run, {WAIT: "theirs"}), (WAITING,)),
+    Row("files/rule_waits.js: start", waiting_rule("Start now…", ("Type", "$B"), "Delete now"),
+        {WAIT: '!"rule_ids":["ours"', "settings": "ours/"}, Rival(SECOND_RULE.run, {WAIT: '"theirs"]'}), (WAITING,)),
+    # An object with siblings reads as the list of them.
+    Row("files/versions.js",
+        console("files/versions.js", """const {promise, resolve} = Promise.withResolvers();
+                const section = await it.versionsSection(bucket, {path: 'd/a'}, true, resolve, signal);
+                [...section.querySelectorAll('.number')].find((one) => one.textContent[0] === '5').nextSibling.click();
+                await promise"""),
+        {"d/a": "!dropped", "/files/$B/d/a": '!"size_bytes":7'}, Rival(write("d/a").run, {"d/a": '"size_bytes":6'}),
+        (request("/files/$B/d/a", "dropped"),), policy={"consistency": "available", "conflict": "keep-both", "w": 3}),
+    Row("transfers/tray.js", resume_upload, {"d/a": "mine"}, write("d/a")),
 ]
 # fmt: on
 ROWS = [*COMMANDS, *FSSPEC, *CONSOLE]

@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import itertools
+import json
 import os
 from contextlib import AsyncExitStack
 from functools import partial
@@ -96,7 +97,7 @@ def prepare(stage, tmp_path, monkeypatch, aws_profiles):
         scene.aws_profiles = aws_profiles
         if row in operator_table.ROWS:
             await operator_table.clear(stage.other)
-        await scene.fill(OBJECTS if row.has_objects else {}, NewBucket(**policy))
+        await scene.fill(OBJECTS if row.has_objects else {}, NewBucket(**(row.policy or policy)))
         for step in row.before:
             await step(scene)
         if row in CONSOLE:
@@ -151,11 +152,11 @@ async def test_failing_call_is_reported_unless_all_was_done(stage, prepare, row)
     tried = set()
     chosen = []
 
-    def fails(sent):
+    def fails(sent, body):
         call = (sent.method, sent.path.replace(scene.bucket, ""), sent.query.get("prefix"))
         if sent.path.startswith("/v1/uploads/"):
             call = sent.method
-        if row in CONSOLE and not is_change(sent):
+        if row in CONSOLE and not is_change(sent, body):
             return False
         seen.add(call)
         if not chosen and call not in tried:
@@ -220,6 +221,23 @@ async def test_object_lock_keeps_a_default_that_was_set_during_its_question(prep
     while_asking(monkeypatch, scene, request("/buckets/$B/object-lock", default))
     assert "changed meanwhile" in await scene.command("object-lock $B on")
     assert not await scene.unmet({"settings": "governance"})
+
+
+async def test_console_cancels_no_rule_that_it_has_not_shown(prepare):
+    scene = await prepare(NAMED["files/rule_waits.js: cancel"])
+    options = json.dumps({"json": {"rules": [table.OUR_RULE, table.THEIR_RULE]}})
+    adding = f"await (await load('api.js')).call('PUT', '/v1/buckets/$B/lifecycle', {options})"
+    failure = await table.waiting_rule("Cancel change", meanwhile=adding)(scene)
+    assert not await scene.unmet({"settings": "theirs"})
+    assert "changed meanwhile" in failure
+
+
+@each([NAMED["ring commit"]])
+async def test_commit_begins_no_change_that_it_has_not_shown(stage, prepare, row):
+    scene = await prepare(row)
+    stage.relay.before_change = partial(operator_table.STAGED.run, scene)
+    assert await row.run(scene)
+    assert len((await scene.other.ring_plan()).staged) == 2
 
 
 async def test_put_may_make_versions_of_one_name(prepare):

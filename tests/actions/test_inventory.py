@@ -32,13 +32,11 @@ WITHOUT_ROW = {
         ring stage code""",
     "It needs or leaves nodes that are down, drained, restarted or moving data, and the rows share theirs.": """
         attach, node drain, node resume, machine drain, machine resume, machine restart, cluster restart,
-        cluster confirm-date, encryption rotate, encryption give-up, ring commit, ring throttle, ring cancel,
+        cluster confirm-date, encryption give-up, ring throttle, ring cancel,
         ring expel, ring trust, ring out, ring recover, ring choose, cluster/change.js, cluster/node.js,
         cluster/overview.js""",
     "The nodes choose what it works on and do the work, out of the relay's reach.": """
         scrub, hints, space reclaim, space orphans, cluster/jobs.js, cluster/reclaim.js""",
-    "Hazards apply, but no scene has a point in time, a waiting rule, siblings or an interrupted transfer.": """
-        files/history/restore.js, files/rule_waits.js, files/versions.js, transfers/tray.js""",
 }
 
 

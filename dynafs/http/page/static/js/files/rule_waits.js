@@ -50,16 +50,18 @@ export function waitNotice(bucket, wait, onChange) {
   if (!onChange) return [...paused, text];
   /** @param {string} label @param {(bucket: string) => Promise<void>} act */
   const button = (label, act) => h("button", { onclick: () => act(bucket).catch(noteFailure).then(onChange) }, label);
-  return [...paused, text, h("div", { class: "inline" }, button("Cancel change", cancel), button("Start now…", start))];
+  return [...paused, text, h("div", { class: "inline" }, button("Cancel change", () => cancel(bucket, wait)), button("Start now…", start))];
 }
 
-/** @param {string} bucket */
-async function cancel(bucket) {
+/** @param {string} bucket @param {Wait} shown */
+async function cancel(bucket, shown) {
   const path = pathOf(bucket);
   const { headers } = await readForEditing(`${path}/lifecycle`);
   /** @type {Wait} */
   const wait = await call("GET", `${path}/lifecycle/wait`);
   if (!wait.until_unix_ms) throw new ApiError("Nothing is cancelled: no rule waits any more.", 0, "not_waiting");
+  const changeOf = (/** @type {Wait} */ one) => JSON.stringify([one.rule_ids, one.earlier, one.is_for_suspension]);
+  if (changeOf(wait) !== changeOf(shown)) throw new ApiError("Nothing is cancelled: the rules have changed meanwhile.", 0, "rules_changed");
   if (wait.is_for_suspension) await call("PUT", `${path}/versioning`, { json: { status: "enabled" } });
   else await saveReviewed(bucket, wait.earlier, () => call("PUT", `${path}/lifecycle`, { json: wait.earlier, headers }));
   note("Change cancelled");

@@ -54,7 +54,7 @@ async function sendInParts(sending) {
 }
 
 /** @param {Sending} sending */
-async function beginOrResume({ bucket, path, file, isNew, signal }) {
+async function beginOrResume({ bucket, path, file, isNew, etag, signal }) {
   const known = recall(bucket, path, file);
   if (known) {
     try {
@@ -67,7 +67,7 @@ async function beginOrResume({ bucket, path, file, isNew, signal }) {
   }
   const json = { bucket, path, content_type: typeOf(file) || undefined };
   const upload = await withRetries(() => call("POST", "/v1/uploads", { json, signal }), signal);
-  remember(upload.id, bucket, path, file, isNew);
+  remember(upload.id, bucket, path, file, isNew, etag);
   return upload;
 }
 

@@ -118,7 +118,7 @@ function unfinishedRow(each, transfers, draw) {
   const again = () =>
     pickFiles((files) => {
       const same = files.filter(({ file }) => file.name === name && file.size === each.size_bytes);
-      if (same.length) transfers.add(each.bucket, folder, same, each.is_new);
+      if (same.length) transfers.add(each.bucket, folder, same.map((one) => ({ ...one, etag: each.etag })), each.is_new);
       else note(`That is not the ${name} that was being sent`, { isFailure: true });
     });
   const stop = async () => {

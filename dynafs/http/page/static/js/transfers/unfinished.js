@@ -5,7 +5,7 @@
 
 const PREFIX = "dynafs-upload ";
 
-/** @typedef {{upload: string, bucket: string, path: string, size_bytes: number, changed_ms: number, is_new?: boolean}} Unfinished is_new: whether it must not replace another one */
+/** @typedef {{upload: string, bucket: string, path: string, size_bytes: number, changed_ms: number, is_new?: boolean, etag?: string}} Unfinished is_new: whether it must not replace another one, except that with the `etag` */
 
 /** @param {string} bucket @param {string} path @param {File} file */
 const keyOf = (bucket, path, file) => `${PREFIX}${bucket}/${path} ${file.size} ${file.lastModified}`;
@@ -16,9 +16,9 @@ export function recall(bucket, path, file) {
   return text && JSON.parse(text).upload;
 }
 
-/** @param {string} upload @param {string} bucket @param {string} path @param {File} file @param {boolean} isNew */
-export function remember(upload, bucket, path, file, isNew) {
-  const one = { upload, bucket, path, size_bytes: file.size, changed_ms: file.lastModified, is_new: isNew };
+/** @param {string} upload @param {string} bucket @param {string} path @param {File} file @param {boolean} isNew @param {string} [etag] */
+export function remember(upload, bucket, path, file, isNew, etag) {
+  const one = { upload, bucket, path, size_bytes: file.size, changed_ms: file.lastModified, is_new: isNew, etag };
   localStorage.setItem(keyOf(bucket, path, file), JSON.stringify(one));
 }
 
