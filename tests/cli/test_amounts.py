@@ -41,7 +41,7 @@ async def test_rates_without_a_unit_are_mib_per_s(run) -> None:
         jobs = json.loads(await run(f"jobs --json --limit 'walk={text}'"))["jobs"]
         assert [job["bytes_per_s_max"] for job in jobs if job["name"] == "walk"] == [bytes_per_s]
     for text, shown in {"50": "50", "+1_000": "1000", "1GB/s": "1024", "1048576": "1048576", "512K": "0.5"}.items():
-        assert await run(f"ring throttle {text}") == f"each node fetches up to {shown} MiB/s\n"
+        assert await run(f"ring throttle {text}") == f"each node fetches up to {shown} MiB/s\nset on n1, n2, n3\n"
     assert "at most 1048576 MiB/s" in await run("ring throttle 2TB", 2)
 
 

@@ -106,7 +106,7 @@ async def test_throttle_is_set_on_every_node(cluster: LocalCluster, session: Cli
     """One order to any node; 0 takes it back; a node that is away is named."""
     own = cluster.nodes["n3"].services.rebalancer.job.status.bytes_per_s_max
     status, reply = await act(session, cluster, "ring/throttle?bytes_per_s_max=4096")
-    assert (status, reply) == (200, {"bytes_per_s_max": 4096, "failed": {}})
+    assert (status, reply) == (200, {"bytes_per_s_max": 4096, "failed": {}, "reached": ["n1", "n2", "n3"]})
     assert {node.services.rebalancer.job.status.bytes_per_s_max for node in cluster.nodes.values()} == {4096}
     await act(session, cluster, "ring/throttle?bytes_per_s_max=0")
     job = cluster.nodes["n3"].services.rebalancer.job
@@ -115,6 +115,7 @@ async def test_throttle_is_set_on_every_node(cluster: LocalCluster, session: Cli
     await wait_seen_down(cluster, "n1", "n2")
     _, reply = await act(session, cluster, "ring/throttle?bytes_per_s_max=1")
     assert list(reply["failed"]) == ["n2"]
+    assert reply["reached"] == ["n1", "n3"]
 
 
 async def test_throttle_is_set_on_nodes_that_are_staged(cluster: LocalCluster, session: ClientSession) -> None:

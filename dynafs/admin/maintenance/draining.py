@@ -194,14 +194,16 @@ class Maintenance:
         # With none up, an order fails as for a single node that is down.
         return [node for node in nodes if self._cluster.is_up(node)] or nodes
 
-    async def limit(self, name: str, bytes_per_s_max: int) -> dict[str, str]:
-        """Set the pace of a job on all nodes and on those that are staged to join, which fetch the most; return {node
-        where that failed: error message}."""
+    async def limit(self, name: str, bytes_per_s_max: int) -> tuple[list[str], dict[str, str]]:
+        """Set the pace of a job on all nodes and on those that are staged to join, which fetch the most.
+
+        Returns the nodes that have taken it, and {node where that failed: error message}.
+        """
         view = self._cluster.view
         newcomers = [change.newcomer for change in view.state.staged if change.newcomer]
         nodes = tuple(dict.fromkeys((*view.nodes, *newcomers)))
         asked = await self._cluster.ask_all(nodes, LimitJob(name, bytes_per_s_max))
-        return {node: error.message for node, error in asked.failures.items()}
+        return sorted(asked.replies), {node: error.message for node, error in asked.failures.items()}
 
     async def check_changes(self, changes: Iterable[Change], plan: Plan) -> None:
         """Raise NotSafe if a change removes a node that is still needed.

@@ -66,7 +66,9 @@ class RestartCheck(Result, frozen=True):
 
 
 class Throttle(Result, frozen=True):
-    """The limit that nodes fetch data with while the ring changes. failed: {node: why it did not take the limit}."""
+    """The limit that nodes fetch data with while the ring changes. failed: {node: why it did not take the limit}.
+    reached: the nodes that took it."""
 
     bytes_per_s_max: BytesPerS
     failed: dict[str, str]
+    reached: list[str] = []

@@ -85,6 +85,8 @@ def throttle(
 
     def render(found: Throttle) -> None:
         out.say(f"each node fetches up to {bytes_per_s / (1 << 20):.7g} MiB/s" if bytes_per_s else "no limit")
+        if found.reached:
+            out.say(f"set on {', '.join(found.reached)}")
         for node, problem in found.failed.items():
             err.warn(f"{node}: {problem}")
 

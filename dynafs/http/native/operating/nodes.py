@@ -101,4 +101,5 @@ class NodeRoutes:
         limit = call.query.bytes_per_s_max
         # Its failures add nothing: nodes of earlier versions have no such job, and no code either.
         await self._services.maintenance.limit("conversion", limit)
-        return json_response(Throttle(limit, await self._services.maintenance.limit("ring", limit)))
+        reached, failed = await self._services.maintenance.limit("ring", limit)
+        return json_response(Throttle(limit, failed, reached))
