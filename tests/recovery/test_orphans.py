@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from dynafs.background.garbage_collection import backstop
+from dynafs.background.garbage_collection import backstop, orphans
 from dynafs.files import FileName
 from dynafs.ports.rows import Gap
 from dynafs.storage.index_home import open_directory
@@ -13,6 +13,7 @@ from dynafs.storage.offline_repair import rebuild_index, set_index_aside
 from dynafs.wire.segments import chunk_id_of
 from tests.cli.in_process import dynafs
 from tests.recovery.test_lost_files import FILES, assert_readable, put, restart, segments, status, until_status
+from tests.recovery.test_undone_slips import start, swap
 from tests.support.lost_nodes import request, run
 from tests.support.waiting import until
 
@@ -118,6 +119,47 @@ async def test_the_remains_of_uploads_wait_a_week_without_an_alarm(make_cluster,
     await until_status(cluster, "healthy")
     week_passes()
     await until(lambda: states(cluster, first, second) == {"missing"})
+
+
+async def test_more_unindexed_bytes_than_a_power_cut_leaves_raise_the_alarm(make_cluster, monkeypatch, week_passes):
+    """At a thousandth of the scale: two chunks of 500 kB stay below the limit of 1 GiB, and three exceed it."""
+    monkeypatch.setattr(orphans, "UNINDEXED_BYTES_MAX", orphans.UNINDEXED_BYTES_MAX // 1000)
+    cluster = await started(make_cluster, **ALONE)
+    store = cluster.nodes["n1"].store
+    bodies = []
+    for is_alarming in (False, False, True):
+        bodies.append(await leave_a_chunk(cluster))
+        found = store.reference_of(chunk_id_of(bodies[-1]))
+        # That is how a start enters a chunk that it finds only in a segment.
+        await store.release_reference(found.chunk_id, found.upload_id, is_guess=True)
+        assert (await until_orphans(cluster, len(bodies)))["is_alarming"] == is_alarming
+    week_passes()
+    await run(cluster, "space reclaim")
+    assert states(cluster, *bodies) == {"present"}
+
+
+async def swap_index_devices(cluster):
+    """Restart all nodes with empty mount points, or the second time with their devices."""
+    await cluster.stop()
+    for name in cluster.names:
+        away = cluster.path / f"away-{name}"
+        away.mkdir(exist_ok=True)
+        swap(cluster.path / f"ssd-{name}", away)
+    await start(cluster, is_split=True)
+
+
+async def test_leftovers_go_unattended_after_all_missing_indexes_have_returned(make_cluster, week_passes):
+    cluster = make_cluster(healing=QUICK)
+    await start(cluster, is_split=True)
+    await put(cluster, FILES)
+    await swap_index_devices(cluster)
+    await until_status(cluster, "degraded", "lost confirmed writes")
+    await swap_index_devices(cluster)
+    leftover = await leave_a_chunk(cluster)
+    assert not (await until_orphans(cluster, 1))["is_alarming"]
+    week_passes()
+    await until(lambda: states(cluster, leftover) == {"missing"})
+    await assert_readable(cluster, FILES)
 
 
 def rebuild(cluster, name, *, from_scratch=False):
