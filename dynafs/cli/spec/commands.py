@@ -89,10 +89,6 @@ def apply(
     if not dry_run:
         connection.talk(rules.finish)
     connection.show(outcome, lambda found: _print_outcome(file, found, dry_run=dry_run))
-    # `for_copies` is the file's own condition. With --json, scripts rely on exit code 0 to read `not_applied`.
-    is_incomplete = any(place[-1] != "for_copies" for place in outcome.not_applied)
-    if is_incomplete and not (dry_run or connection.as_json):
-        raise typer.Exit(EXIT_REFUSED)
 
 
 async def _send(file: SpecFile, client: DynafsClient, *, dry_run: bool, prune: bool, as_json: bool) -> SpecOutcome:
