@@ -1,4 +1,4 @@
-"""What does a request do to a file, whichever API it came through?
+"""The operations on objects that all APIs share, and their authorization.
 
 Problem: there are ten ways to write a file and five to read one. If each assembles its own steps, they disagree.
 

@@ -1,4 +1,8 @@
-"""Answers what a key may do without doing it. Every answer comes from `Authorizer.decide`, as for real requests."""
+"""Tells what an access key may do, without doing it: a policy simulator.
+
+A question names either an S3 action, such as s3:GetObject, or a right, such as `read`, which stands for several
+actions. Every answer comes from `Authorizer.decide`, as for real requests.
+"""
 
 import asyncio
 import json
@@ -15,8 +19,9 @@ from dynafs.gateway.authorization import Authorizer
 
 _READ = (Action.GET_FILE, Action.LIST_FILES)
 _WRITE = (Action.PUT_FILE, Action.DELETE_FILE)
-#: Only the main actions of each right, or a policy that allows downloads and listings would not pass as `read`.
-_OF_RIGHTS = {
+#: {right: the actions that are checked for it}. These are only the main ones, or a policy that allows downloads and
+#: listings would not pass as `read`.
+_ACTIONS_BY_RIGHT = {
     "get": (Action.GET_FILE,),
     "list": (Action.LIST_FILES,),
     "read": _READ,
@@ -27,10 +32,10 @@ _OF_RIGHTS = {
     "inspect": (Action.INSPECT,),
     "operate": (Action.OPERATE,),
 }
-#: {name: the usual action of that name}
-_USUAL = {action.permission: action for action in reversed(Action) if action.target != "cluster"}
+#: {permission name in policies: the first action that needs it}
+_ACTION_BY_PERMISSION = {action.permission: action for action in reversed(Action) if action.target != "cluster"}
 # Policies have one name for placing and lifting a hold, but grants tell them apart.
-_USUAL["dynafs:LiftLegalHold"] = Action.LIFT_LEGAL_HOLD
+_ACTION_BY_PERMISSION["dynafs:LiftLegalHold"] = Action.LIFT_LEGAL_HOLD
 #: Condition keys that follow from the key and the path.
 _DERIVED = (*CALLER_KEYS, "s3:prefix")
 _TIMES = ("aws:currenttime", "aws:epochtime")
@@ -39,7 +44,10 @@ _IMPLIED = (EXISTING_TAG, TAG_NAMES[EXISTING_TAG], CREATES_FILE)
 
 
 class _GivenContext:
-    """The condition values of a question. absent: keys that statements have looked up in vain."""
+    """A `RequestContext` with the condition values that a question gives.
+
+    absent: the condition keys that policies have looked up, and that have no value.
+    """
 
     def __init__(self, given: Mapping[str, Sequence[str]]) -> None:
         for name in given:
@@ -49,23 +57,26 @@ class _GivenContext:
         self.absent: set[str] = set()
 
     def __call__(self, name: str) -> Sequence[str] | None:
-        found = self._given(name)
-        if not found and name in _TIMES:
+        values = self._given(name)
+        if not values and name in _TIMES:
             # Either key sets the time for both.
-            return [f"{parse_date(one):.0f}" for other in _TIMES for one in self._given(other) or ()]
-        if not found and not name.startswith(_IMPLIED):
+            return [f"{parse_date(date):.0f}" for other in _TIMES for date in self._given(other) or ()]
+        if not values and not name.startswith(_IMPLIED):
             self.absent.add(name)
-        return found
+        return values
 
 
 class AccessCheck:
-    """Its methods raise RequestInvalid and ReadQuorumLost."""
+    """Answers questions about a key's access. Its methods raise RequestInvalid and ReadQuorumLost."""
 
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
 
     async def answer(self, key: AccessKey, question: AccessQuestion, rejection: str = "") -> AccessAnswer:
-        """Return whether a key may do something, and why. rejection: why it cannot even authenticate."""
+        """Return whether a key may do something, and why.
+
+        rejection: why the key cannot even authenticate; empty if it can.
+        """
         actions = _actions_of(question)
         context = _GivenContext(question.context)
         bucket = question.bucket
@@ -73,21 +84,22 @@ class AccessCheck:
         if actions[0].target != "cluster":
             _check_place(bucket, path)
         if rejection:
-            refused = [ActionDecision(one.permission, is_allowed=False, reason=rejection) for one in actions]
+            refused = [ActionDecision(action.permission, is_allowed=False, reason=rejection) for action in actions]
             return AccessAnswer(is_allowed=False, decisions=refused)
         decisions = []
         notes = []
         for action in actions:
-            found = await self._decide(key, action, bucket, path, context)
-            statement = await self._statement(key, bucket, found)
-            decisions.append(ActionDecision(action.permission, found.is_allowed, found.reason, statement))
+            decision = await self._decide(key, action, bucket, path, context)
+            statement = await self._statement(key, bucket, decision)
+            decisions.append(ActionDecision(action.permission, decision.is_allowed, decision.reason, statement))
         if context.absent:
             notes.append(f"evaluated without {', '.join(sorted(context.absent))}")
         if _is_file(path):
             as_folder = await self._decide(key, actions[0], bucket, f"{path}/", context)
-            if as_folder.is_allowed and not (decisions[0].is_allowed or decisions[0].statement):
+            is_unmatched = not decisions[0].is_allowed and not decisions[0].statement
+            if as_folder.is_allowed and is_unmatched:
                 notes.append(f"for the folder, end the name with a slash: {bucket}/{path}/")
-        return AccessAnswer(all(one.is_allowed for one in decisions), decisions, notes)
+        return AccessAnswer(all(reported.is_allowed for reported in decisions), decisions, notes)
 
     async def at(self, key: AccessKey, bucket: str, path: str, context: RequestContext) -> PathAccess:
         """Return all that a key may do at a path, when it lists folder by folder."""
@@ -97,52 +109,61 @@ class AccessCheck:
             return ("/",) if name == "s3:delimiter" else context(name)
 
         # All at once, so that they share the reads of the bucket's record.
-        found = await asyncio.gather(
+        decisions = await asyncio.gather(
             *(
-                self._decide(key, one, bucket, path, browsing if one.target == "listing" else context)
-                for one in _USUAL.values()
+                self._decide(key, action, bucket, path, browsing if action.target == "listing" else context)
+                for action in _ACTION_BY_PERMISSION.values()
             )
         )
-        allowed = sorted(name for name, one in zip(_USUAL, found, strict=True) if one.is_allowed)
-        return PathAccess(
-            allowed,
-            await self._authorizer.folders(key, bucket, browsing),
-            await self._authorizer.folders(key, bucket, context, Action.PUT_FILE),
-            (await self._decide(key, Action.READ_BUCKET, bucket, "", context)).is_allowed,
+        allowed = sorted(
+            name for name, decision in zip(_ACTION_BY_PERMISSION, decisions, strict=True) if decision.is_allowed
         )
+        listable_folders = await self._authorizer.folders(key, bucket, browsing)
+        writable_folders = await self._authorizer.folders(key, bucket, context, Action.PUT_FILE)
+        on_bucket = await self._decide(key, Action.READ_BUCKET, bucket, "", context)
+        return PathAccess(allowed, listable_folders, writable_folders, on_bucket.is_allowed)
 
     async def _decide(
         self, key: AccessKey, action: Action, bucket: str, path: str, context: RequestContext
     ) -> Decision:
+        """Decide on an action, leaving out the bucket or the path if the action takes none."""
         named = path if action.target in ("file", "listing") else None
         return await self._authorizer.decide(key, action, "" if action.target == "cluster" else bucket, named, context)
 
     async def _statement(self, key: AccessKey, bucket: str, decision: Decision) -> str:
+        """Return the JSON of the policy statement behind a decision, empty if there is none."""
         if decision.statement is None:
             return ""
         texts = [key.policy]
         if decision.source != "key_policy":
-            texts = [one.text for one in await self._authorizer.policies(key, bucket) if one.text != key.policy]
+            policies = await self._authorizer.policies(key, bucket)
+            texts = [policy.text for policy in policies if policy.text != key.policy]
         try:
-            found = json.loads(texts[0])["Statement"]
-            return json.dumps(found[decision.statement] if isinstance(found, list) else found, ensure_ascii=False)
+            statements = json.loads(texts[0])["Statement"]
+            statement = statements[decision.statement] if isinstance(statements, list) else statements
+            return json.dumps(statement, ensure_ascii=False)
         except (LookupError, ValueError):  # the policy was replaced since the decision
             return ""
 
 
 def _actions_of(question: AccessQuestion) -> Sequence[Action]:
+    """Return the actions to check for a question. Raises RequestInvalid for an unknown or unsupported one."""
     word = question.action.lower()
-    if word in _OF_RIGHTS:
-        return _OF_RIGHTS["get" if word == "read" and _is_file(question.path) else word]
+    if word == "read" and _is_file(question.path):
+        word = "get"  # a single object is not listed
+    if word in _ACTIONS_BY_RIGHT:
+        return _ACTIONS_BY_RIGHT[word]
     name = f"s3:{word.removeprefix('s3:')}"
-    known = {one.lower(): one for one in S3_ACTIONS}
+    known = {permission.lower(): permission for permission in S3_ACTIONS}
     if name not in known:
-        similar = known[next(iter(get_close_matches(name, known)), "s3:getobject")]
-        advice = f"use one action such as {similar}, or one of {', '.join(_OF_RIGHTS)}"
+        matches = get_close_matches(name, known)
+        similar = known[matches[0] if matches else "s3:getobject"]
+        advice = f"use one action such as {similar}, or one of {', '.join(_ACTIONS_BY_RIGHT)}"
         raise RequestInvalid("action", f"{question.action!r} is unknown; {advice}")
-    if not (found := actions_named(name)):
+    actions = actions_named(name)
+    if not actions:
         raise RequestInvalid("action", f"no request to dynafs takes {known[name]}")
-    return found[:1]
+    return actions[:1]
 
 
 def _is_file(path: str) -> bool:

@@ -1,4 +1,9 @@
-"""Deletes many files and versions of one bucket for one request, each with an outcome of its own."""
+"""Deletes many objects and versions of one bucket for a single request, such as S3's DeleteObjects.
+
+Each entry of the request is authorized separately and gets its own outcome. Entries with the same path must take effect
+in order, so the request is split into turns that run one after another. Within a turn, unconditional deletes in an
+unversioned bucket are sent in batches. The rest run as single deletes, in concurrent groups (`Waves`).
+"""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -30,7 +35,7 @@ BATCHED_FILES_MAX = 400
 
 
 class Removal(NamedTuple):
-    """The permanent removal of one version of a file. recheck, actor: as in `Write`."""
+    """The permanent removal of one version of an object. See `Write` for `recheck` and `actor`."""
 
     name: FileName
     purge: Purge
@@ -43,12 +48,12 @@ class DeletionEntry(Protocol):
 
     @property
     def path(self) -> str:
-        """As the client has sent it."""
+        """The object's path as the client has sent it, not yet validated."""
         ...
 
     @property
     def version_id(self) -> str | None:
-        """As the client has sent it, None without one."""
+        """The version id as the client has sent it, None without one."""
         ...
 
     async def admit(self) -> Write | Removal:
@@ -61,11 +66,11 @@ class DeletionEntry(Protocol):
 
 
 #: {its `_slot`: an entry that is admitted and has not ended, and what it asks for}
-_Left = dict[bytes, tuple[DeletionEntry, Write | Removal]]
+_Pending = dict[bytes, tuple[DeletionEntry, Write | Removal]]
 
 
 class DeletionGateway:
-    """Gives each entry the outcome that `FileGateway.delete` or `change` would. They share their messages."""
+    """Gives each entry the outcome that `FileGateway.delete` or `change` would, with fewer messages between nodes."""
 
     def __init__(self, buckets: Buckets, files: FileGateway, bulk: BulkDeleter, events: Announcer) -> None:
         self._buckets = buckets
@@ -75,56 +80,69 @@ class DeletionGateway:
         self._bulk = bulk
 
     async def delete(self, wanted: Write | Removal, override: QuorumOverride = NO_OVERRIDE) -> Version:
-        """Carry out one delete; return its tombstone or marker, or the removed version. Raises like `FileGateway`."""
+        """Carry out one delete; return its tombstone or delete marker, or the removed version.
+
+        The caller must have authorized it. Raises the errors of `FileGateway.delete` and `FileGateway.change`.
+        """
         if isinstance(wanted, Removal):
             await _recheck(wanted)
             return await self._files.change(wanted.name, wanted.purge, override, wanted.actor)
-        return (await self._files.delete(wanted._replace(quorum=override))).receipt.version
+        written = await self._files.delete(wanted._replace(quorum=override))
+        return written.receipt.version
 
     async def delete_many(
         self, bucket: str, entries: Sequence[DeletionEntry], override: QuorumOverride = NO_OVERRIDE
     ) -> bool:
-        """Carry out all entries, those with the same path as if in their order. Return whether the bucket is available.
+        """Carry out the entries that their own `admit` authorizes, and report each outcome to the entry's `end`.
+
+        Returns whether the quorum is sloppy, so that the client needs a session token to be sure to see its deletes.
 
         Raises NotFound for a missing bucket, PolicyRefused and ReadQuorumLost, before anything is deleted.
         """
         quorum = self._buckets.quorum(await self._buckets.find(bucket), *override, is_write=True)
         waves = Waves(self._bulk)
-        for some in _in_turns(entries):
-            admitted = await gather_bounded((charged(_admit(one)) for one in some), min(len(some), DELETES_AT_ONCE))
-            left = {_slot(wanted): (entry, wanted) for entry, wanted in zip(some, admitted, strict=True) if wanted}
+        for turn in _in_turns(entries):
+            admissions = (charged(_admit(entry)) for entry in turn)
+            admitted = await gather_bounded(admissions, min(len(turn), DELETES_AT_ONCE))
+            pending = {_slot(wanted): (entry, wanted) for entry, wanted in zip(turn, admitted, strict=True) if wanted}
             try:
-                await self._delete_batches(bucket, left, quorum)
-                await waves.run_all([self._deletion(slot, left, override) for slot in left])
+                await self._delete_batches(bucket, pending, quorum)
+                await waves.run_all([self._deletion(slot, pending, override) for slot in pending])
             finally:
                 # Only after an interruption. The audit log has no other record of which files may be gone.
-                for entry, _ in left.values():
+                for entry, _ in pending.values():
                     entry.end(OutcomeUnknown())
         return quorum.is_available
 
-    async def _delete_batches(self, bucket: str, left: _Left, quorum: QuorumPolicy) -> None:
-        """End those entries that batches can delete, and take them out of `left`."""
+    async def _delete_batches(self, bucket: str, pending: _Pending, quorum: QuorumPolicy) -> None:
+        """Delete those authorized entries that batches can handle, and take them out of `pending`."""
         versioning = self._buckets.cached_versioning(bucket)
         if versioning is not None and versioning.is_versioned:
-            return  # spares the reads; it is the gate of each batch that decides
-        is_announced = self._events.is_wanted(bucket)
+            return  # only saves reads: the cache may be stale, so each batch checks the versioning itself
+        has_notifications = self._events.is_wanted(bucket)
 
         async def delete(batch: DeleteBatch) -> None:
             announcements: dict[bytes, Announcement] = {}
             try:
                 await next_turn()
                 for key in batch.keys:
-                    await _recheck(wanted := left[key][1])
-                    if is_announced:
+                    _, wanted = pending[key]
+                    await _recheck(wanted)
+                    if has_notifications:
                         cause = Cause(DELETE, wanted.actor())
                         announcements[key] = await self._events.prepare(wanted.name, cause, quorum)
             except DynafsError:
                 return  # single deletes give each entry its own outcome
-            deleting = self._delete_announced(batch, announcements) if is_announced else self._batches.delete(batch)
-            for key, outcome in (await deleting).items():
-                left.pop(key)[0].end(outcome if isinstance(outcome, DynafsError) else outcome.version)
+            deleting = (
+                self._delete_announced(batch, announcements) if has_notifications else self._batches.delete(batch)
+            )
+            outcomes = await deleting
+            for key, outcome in outcomes.items():
+                entry, _ = pending.pop(key)
+                entry.end(outcome if isinstance(outcome, DynafsError) else outcome.version)
 
-        batches = self._batches.batches((key for key, (_, wanted) in left.items() if _is_plain(wanted)), quorum)
+        batchable_keys = (key for key, (_, wanted) in pending.items() if _can_be_batched(wanted))
+        batches = self._batches.batches(batchable_keys, quorum)
         largest = max((len(batch.keys) for batch in batches), default=1)
         deleting = (charged(delete(batch)) for batch in batches)
         await gather_bounded(deleting, min(len(batches), DELETES_AT_ONCE, BATCHED_FILES_MAX // largest))
@@ -139,55 +157,63 @@ class DeletionGateway:
             for announcement in announcements.values():
                 announcement.failed(error)
             raise
-        stored = {}
+        events = {}
         for key, outcome in outcomes.items():
             if isinstance(outcome, DynafsError):
                 announcements[key].failed(outcome)
             else:
-                stored[key] = announcements[key].written(outcome.version)
-        for key, one in stored.items():
+                events[key] = announcements[key].written(outcome.version)
+        for key, event in events.items():
             try:
-                await durable(one)
+                await durable(event)
             except DynafsError as error:
                 outcomes[key] = error
         return {key: outcome for key, outcome in outcomes.items() if not isinstance(outcome, NotFound)}
 
-    def _deletion(self, slot: bytes, left: _Left, override: QuorumOverride) -> Deletion:
-        wanted = left[slot][1]
-        run = partial(self._delete_one, slot, left, override)
+    def _deletion(self, slot: bytes, pending: _Pending, override: QuorumOverride) -> Deletion:
+        _, wanted = pending[slot]
+        run = partial(self._delete_one, slot, pending, override)
         return Deletion(wanted.name.key, run, is_purge=isinstance(wanted, Removal))
 
-    async def _delete_one(self, slot: bytes, left: _Left, override: QuorumOverride) -> None:
-        """End one entry, and take it out of `left`."""
+    async def _delete_one(self, slot: bytes, pending: _Pending, override: QuorumOverride) -> None:
+        """Delete one authorized entry, report its outcome, and take it out of `pending`."""
+        entry, wanted = pending[slot]
         outcome: Version | DynafsError
         try:
-            outcome = await self.delete(left[slot][1], override)
+            outcome = await self.delete(wanted, override)
         except DynafsError as error:
             outcome = error
-        left.pop(slot)[0].end(outcome)
+        del pending[slot]
+        entry.end(outcome)
 
 
 def _slot(wanted: Write | Removal) -> bytes:
     """Return what tells the entries of a turn apart: the key of the file, and the id if a version is removed."""
-    return wanted.name.key + (b"\0" + wanted.purge.version_id.encode() if isinstance(wanted, Removal) else b"")
+    if isinstance(wanted, Removal):
+        return wanted.name.key + b"\0" + wanted.purge.version_id.encode()
+    return wanted.name.key
 
 
 def _in_turns(entries: Sequence[DeletionEntry]) -> list[list[DeletionEntry]]:
-    """Return the first entry of each path, then the second ones, and so on. Consecutive removals of distinct versions
-    share a turn, because their order does not matter. "null" can be a second name of a version, or mean the file."""
+    """Split entries into turns: the first entry of each path, then the second ones, and so on.
+
+    Consecutive removals of distinct versions share a turn, because their order does not matter. The id "null" shares
+    none: it can be a second name of a version, or mean the object itself.
+    """
     turns: list[list[DeletionEntry]] = []
-    counts = Counter[str]()
-    removed: dict[str, set[str]] = {}
+    turns_by_path = Counter[str]()
+    ids_by_path: dict[str, set[str]] = {}
     for entry in entries:
         version_id = entry.version_id or ""
-        ids = removed.setdefault(entry.path, set())
+        ids_in_turn = ids_by_path.setdefault(entry.path, set())
         has_id = ID_PATTERN.fullmatch(version_id) is not None
-        if not (has_id and ids) or version_id in ids:
-            counts[entry.path] += 1
-            ids.clear()
+        shares_turn = has_id and bool(ids_in_turn) and version_id not in ids_in_turn
+        if not shares_turn:
+            turns_by_path[entry.path] += 1
+            ids_in_turn.clear()
         if has_id:
-            ids.add(version_id)
-        turn = counts[entry.path] - 1
+            ids_in_turn.add(version_id)
+        turn = turns_by_path[entry.path] - 1
         if turn == len(turns):
             turns.append([])
         turns[turn].append(entry)
@@ -195,6 +221,7 @@ def _in_turns(entries: Sequence[DeletionEntry]) -> list[list[DeletionEntry]]:
 
 
 async def _admit(entry: DeletionEntry) -> Write | Removal | None:
+    """Authorize an entry and return what it asks for. If it is refused, report that to it and return None."""
     try:
         await next_turn()
         return await entry.admit()
@@ -208,5 +235,5 @@ async def _recheck(wanted: Write | Removal) -> None:
         await wanted.recheck()
 
 
-def _is_plain(wanted: Write | Removal) -> bool:
+def _can_be_batched(wanted: Write | Removal) -> bool:
     return isinstance(wanted, Write) and wanted.condition is None and wanted.request is None

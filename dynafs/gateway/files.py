@@ -269,6 +269,8 @@ class FileGateway:
     async def delete(self, write: Write) -> Written:
         """Delete an object by writing a tombstone, or a delete marker in a versioned bucket.
 
+        The caller must have authorized the request. The commit checks its precondition.
+
         Raises NotFound, PreconditionFailed, and the other errors of a commit.
         """
         # The bucket needs no protection against deletion: a tombstone in a deleted bucket loses nothing.
@@ -299,7 +301,7 @@ class FileGateway:
     ) -> Version:
         """Remove a version permanently (`Purge`), or change its tags, ACL or lock in place; return that version.
 
-        An object in an unversioned bucket counts as S3's null version.
+        The caller must have authorized the request. An object in an unversioned bucket counts as S3's null version.
 
         actor: returns the caller, for the event notification of a removal.
 

@@ -1,4 +1,8 @@
-"""The history service: version listings, files at a point in time, and restores."""
+"""Lists the versions in a bucket, shows its objects as they were at a point in time, and restores that state.
+
+All of these work page by page. Nodes keep nothing between pages: the client sends back the cursor of the previous one.
+The module `restore` restores each single object.
+"""
 
 import re
 from contextlib import suppress
@@ -39,8 +43,12 @@ _RESTORE_CURSOR = re.compile(r"([0-9]{1,16}):(.+)", re.DOTALL)
 
 
 class PastListing(NamedTuple):
-    """One page, which may be short or empty before the end. unavailable: paths whose state at that time was not kept.
-    after: the cursor of the next page, None at the end. warnings: why the listing may be incomplete."""
+    """One page of the objects at a point in time. It may be short or empty although more pages follow.
+
+    unavailable: the paths whose state at that time was not kept.
+    after: the cursor of the next page, None at the end.
+    warnings: why the listing may be incomplete.
+    """
 
     versions: list[ListedVersion]
     prefixes: list[str]
@@ -50,7 +58,10 @@ class PastListing(NamedTuple):
 
 
 class Restore(NamedTuple):
-    """What to restore. path: empty for the bucket, "a/" for a folder, "a" for that file and the folder "a/"."""
+    """A request to bring objects back to their state at the time `at_ms`.
+
+    path: empty for the whole bucket, "a/" for a folder, and "a" for both that object and the folder "a/".
+    """
 
     bucket: str
     path: str
@@ -62,11 +73,13 @@ class Restore(NamedTuple):
     @property
     def folder(self) -> str:
         """The prefix of the files below the path."""
-        return self.path and self.path.removesuffix("/") + "/"
+        if not self.path:
+            return ""
+        return self.path.removesuffix("/") + "/"
 
 
 class RestorePage(NamedTuple):
-    """The results in path order; the rest as in `PastListing`."""
+    """The results of one page of a restore, in path order. See `PastListing` for `after` and `warnings`."""
 
     files: list[Restored]
     after: str | None
@@ -74,8 +87,11 @@ class RestorePage(NamedTuple):
 
 
 class HistoryGateway:
-    """Reads and restores earlier versions. Calls raise NotFound for a missing bucket, QuorumError, and
-    VersionIdInvalid. Those with a time raise BucketStateInvalid if the bucket was never versioned."""
+    """Reads and restores earlier versions.
+
+    Methods raise NotFound for a missing bucket, QuorumError and VersionIdInvalid. Those that take a time raise
+    BucketStateInvalid if the bucket was never versioned.
+    """
 
     def __init__(
         self,
@@ -115,13 +131,15 @@ class HistoryGateway:
         """Return up to `limit` of the files and common prefixes that existed at a time."""
         moment = await self._moment(bucket, at_ms)
         page = await self._past.page(moment, prefix, delimiter, after, limit)
-        versions = [one.then for one in page.files if one.then is not None]
-        unavailable = [one.path for one in page.files if one.is_unavailable]
+        versions = [file.then for file in page.files if file.then is not None]
+        unavailable = [file.path for file in page.files if file.is_unavailable]
         return PastListing(versions, page.prefixes, unavailable, page.after, await self._warnings(moment, prefix))
 
     async def version_at(self, name: FileName, at_ms: int) -> ListedVersion:
-        """Return the version that was current at a time. Raises NotFound: of a "file" if there was none, of a
-        "version" if it was not kept."""
+        """Return the version that was current at a time.
+
+        Raises NotFound: for a "file" if the object did not exist then, and for a "version" if that was not kept.
+        """
         file = await self._past.file(await self._moment(name.bucket, at_ms), name.path)
         if file is not None and file.is_unavailable:
             raise NotFound("version", f"{name} at that time; its remaining history starts later")
@@ -130,8 +148,12 @@ class HistoryGateway:
         return file.then
 
     async def restore(self, wanted: Restore, after: str, limit: int, authorize: Authorize) -> RestorePage:
-        """Restore up to `limit` files after a cursor, which is empty at first. Raises RequestInvalid for another
-        cursor, and BucketStateInvalid unless versioning is enabled; errors of single files are in their results."""
+        """Restore one page of up to `limit` objects. The errors of single objects are in their results.
+
+        after: the cursor of the previous page; empty for the first page.
+
+        Raises RequestInvalid for a malformed cursor, and BucketStateInvalid unless versioning is enabled.
+        """
         await authorize(Action.LIST_VERSIONS, wanted.bucket, wanted.folder)
         moment = await self._moment(wanted.bucket, wanted.at_ms)
         if not moment.versioning.is_enabled:
@@ -140,22 +162,27 @@ class HistoryGateway:
         cursor_ms = started_ms or await self.now_ms()
         limit = min(max(limit, 1), RESTORED_FILES_MAX)
         warnings = await self._warnings(moment, wanted.path)
-        files, _, more = await self._past.page(moment, wanted.folder, "", last_path, limit)
-        if not after and wanted.path != wanted.folder and (itself := await self._past.file(moment, wanted.path)):
+        files, _, next_page = await self._past.page(moment, wanted.folder, "", last_path, limit)
+        # The path "a" also names an object, which the first page restores before the folder "a/".
+        may_name_file = not after and wanted.path != wanted.folder
+        named_file = await self._past.file(moment, wanted.path) if may_name_file else None
+        if named_file:
             with suppress(Forbidden, Unauthorized):  # the user of folder "a/" must not learn of a file "a"
                 await authorize(Action.LIST_VERSIONS, wanted.bucket, wanted.path)
-                files.insert(0, itself)
+                files.insert(0, named_file)
         warnings += moment.losses(files)
-        if not (after or files or more):
+        if not (after or files or next_page):
             warnings.append(no_history(f"{wanted.bucket}/{wanted.path}".removesuffix("/")))
         restorer = Restorer(
             self._files, wanted.bucket, authorize, wanted.is_dry_run, started_ms, wanted.actor, wanted.choose_acl
         )
-        end_s = self._clock.monotonic_s() + RESTORE_PAGE_S
-        in_time = takewhile(lambda one: one is files[0] or self._clock.monotonic_s() < end_s, files[:limit])
+        deadline_s = self._clock.monotonic_s() + RESTORE_PAGE_S
+        # The first object is always restored, so that each page makes progress.
+        in_time = takewhile(lambda file: file is files[0] or self._clock.monotonic_s() < deadline_s, files[:limit])
         results = await gather_bounded(map(restorer.restore, in_time), min(len(files), RESTORED_AT_ONCE))
-        is_end = more is None and len(results) == len(files)
-        return RestorePage(results, None if is_end else f"{cursor_ms}:{results[-1].path}", warnings)
+        is_end = next_page is None and len(results) == len(files)
+        cursor = None if is_end else f"{cursor_ms}:{results[-1].path}"
+        return RestorePage(results, cursor, warnings)
 
     async def created_ms(self, bucket: str) -> int:
         """Return when a bucket was created."""
@@ -176,6 +203,7 @@ class HistoryGateway:
 
 
 def _parse_cursor(cursor: str) -> tuple[int | None, str]:
+    """Return when a restore started and the last path that it has handled; (None, "") for the first page."""
     if not cursor:
         return None, ""
     match = _RESTORE_CURSOR.fullmatch(cursor)

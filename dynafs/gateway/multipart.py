@@ -1,4 +1,8 @@
-"""The file service's multipart uploads."""
+"""Multipart uploads for all APIs: a client begins an upload, sends its parts, and completes it into one object.
+
+`UploadSessions` stores the uploads and their parts. This module adds what depends on the destination bucket: its
+storage policy, encryption and Object Lock, and its protection against being deleted meanwhile.
+"""
 
 from dynafs.contents.chunker import BodyInfo
 from dynafs.files.history.locks import NO_LOCK
@@ -30,8 +34,13 @@ class MultipartGateway:
     async def begin(
         self, write: Write, body: BodyInfo, checksum_algorithm: str = "", *, is_listed: bool = False
     ) -> tuple[str, UploadSession]:
-        """Begin an upload; return its id and its state. body: of the whole file. See `UploadSession` for the other
-        parameters. Raises QuotaExceeded, LockNotEnabled, RetentionInvalid."""
+        """Begin an upload, and return its id and its state.
+
+        body: what the request declares about the whole object.
+        checksum_algorithm, is_listed: stored with the upload; see `UploadSession`.
+
+        Raises QuotaExceeded, LockNotEnabled, RetentionInvalid.
+        """
         # A bucket that is being deleted waits for this, and then deletes its listed uploads.
         async with self._planner.protect_bucket(write) as policy:
             await self._planner.check_lock(write)
@@ -49,17 +58,23 @@ class MultipartGateway:
                 lock=None if write.lock == NO_LOCK else write.lock,
                 envelope=None if key is None else key.envelope,
             )
-            return await self._sessions.begin(session), session
+            upload_id = await self._sessions.begin(session)
+            return upload_id, session
 
     async def complete(
         self, upload_id: str, session: UploadSession, write: Write, wanted: Completion = EVERY_PART
     ) -> tuple[UploadSession, bool]:
-        """Make the file out of its parts; return the upload with its result, and whether its bucket is available.
-        Raises what `UploadSessions.complete` raises."""
+        """Join the `wanted` parts into the object.
+
+        Returns the upload with its result, and whether the bucket uses a sloppy quorum (see `Written`).
+
+        Raises the errors of `UploadSessions.complete`.
+        """
         # An upload does not bring back a bucket that was deleted after it began.
         async with self._planner.protect_bucket(write._replace(creates_bucket=False)) as policy:
             target = await self._planner.target(write._replace(event=COMPLETE), policy)
             if session.lock is not None:
                 # It was checked when the upload began; its date may have passed since.
                 target = target._replace(lock=session.lock)
-            return await self._sessions.complete(upload_id, session, target, wanted), policy.is_available
+            completed = await self._sessions.complete(upload_id, session, target, wanted)
+            return completed, policy.is_available

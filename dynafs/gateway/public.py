@@ -1,4 +1,7 @@
-"""Lists and closes everything that admits requests without a key: ACLs, grants of the anonymous key, and statements.
+"""Lists public access, which admits requests without an access key, and closes (revokes) it.
+
+It is stored in two places. The anonymous key has grants, each on a scope: a bucket, a path in one, or all buckets that
+match `prefix*`. A bucket's own record has its ACL settings and its policy, whose statements may allow everyone.
 
 Rule: closing removes the grants, and adds to each such statement the condition that the caller has a key. Both take
 only a quorum, and nodes of every release follow them.
@@ -11,6 +14,7 @@ import json
 import shlex
 from collections.abc import Mapping
 from contextlib import suppress
+from typing import Literal
 
 import msgspec
 
@@ -37,8 +41,10 @@ _Buckets = Mapping[str, Mapping[str, str]]
 
 
 class PublicGateway:
-    """Reads at a quorum, past all caches. `bucket` is empty for all buckets. Methods raise NotFound, NotSafe and
-    QuorumError."""
+    """Lists and closes public access. It reads at a quorum and bypasses all caches.
+
+    An empty `bucket` argument means all buckets. Methods raise NotFound, NotSafe and QuorumError.
+    """
 
     def __init__(self, keys: AccessKeys, settings: BucketSettings, files: FileGateway, clock: Clock) -> None:
         self._keys = keys
@@ -48,33 +54,43 @@ class PublicGateway:
 
     async def entries(self, bucket: str = "") -> list[PublicEntry]:
         """Return all that admits requests without a key, or will once it is not suspended."""
-        buckets, granted = await self._read(bucket)
-        found = [*granted, *(one for name, settings in buckets.items() for one in _stored_in(name, settings))]
-        return sorted(found, key=lambda one: one.bucket)
+        buckets, entries = await self._read(bucket)
+        for name, settings in buckets.items():
+            entries += _stored_in(name, settings)
+        return sorted(entries, key=lambda entry: entry.bucket)
 
     async def close(self, bucket: str = "", *, dry_run: bool = False) -> PublicClosure:
-        """End all of `entries`. Raises RequestInvalid if a grant on prefix* covers the one bucket."""
+        """Revoke all access that `entries` lists, and return what was changed, with the former policies.
+
+        If the result is not complete, the client must repeat the request.
+
+        Raises RequestInvalid if a single bucket is named and a grant on `prefix*` covers it.
+        """
         deadline_s = self._clock.monotonic_s() + REQUEST_S_MAX
         buckets, granted = await self._read(bucket)
         _check_separable(granted, bucket)
-        stored = {name: settings for name, settings in buckets.items() if _stored_in(name, settings)}
+        open_buckets = {name: settings for name, settings in buckets.items() if _stored_in(name, settings)}
         if granted and not dry_run:
             granted = await self._withdraw_grants(buckets, bucket)
-        done = [PublicClosure(granted)] if granted else []
-        for name, settings in stored.items():
-            if done and not dry_run and self._clock.monotonic_s() >= deadline_s:
-                return PublicClosure.joined(done, is_complete=False)
+        closures = [PublicClosure(granted)] if granted else []
+        for name, settings in open_buckets.items():
+            if closures and not dry_run and self._clock.monotonic_s() >= deadline_s:
+                return PublicClosure.joined(closures, is_complete=False)
             try:
-                done.append(_closing(name, settings)[0] if dry_run else await self._close_settings(name))
+                if dry_run:
+                    closure, _ = _closing(name, settings)
+                else:
+                    closure = await self._close_settings(name)
+                closures.append(closure)
             except DynafsError:
-                if not done or dry_run:
+                if not closures or dry_run:
                     raise
                 # The client needs the former policies. Its next request begins here, and gets the error.
-                return PublicClosure.joined(done, is_complete=False)
-        return PublicClosure.joined(done, is_complete=True)
+                return PublicClosure.joined(closures, is_complete=False)
+        return PublicClosure.joined(closures, is_complete=True)
 
     async def _read(self, bucket: str) -> tuple[_Buckets, list[PublicEntry]]:
-        """Return the buckets, and the grants for them."""
+        """Return the settings of the buckets, and the anonymous key's grants on them."""
         buckets: dict[str, Mapping[str, str]] = {}
         if bucket:
             with suppress(NotFound):  # a grant may wait for it
@@ -90,51 +106,51 @@ class PublicGateway:
         return buckets, granted
 
     def _granted(self, key: AccessKey, buckets: _Buckets, only: str) -> list[PublicEntry]:
-        found = []
+        """Return an entry for each grant of the anonymous key and each bucket that it covers.
+
+        only: the bucket to report on; empty for all.
+        """
+        entries = []
         is_expired = key.is_expired(self._clock.wall_ms())
         for scope, rights in sorted(key.grants.items()):
-            start = scope.partition("/")[0]
-            covered = [name for name in buckets if covers(scope, name)] if start.endswith("*") else []
-            for name in ([only] if covers(start, only) else []) if only else [start, *covered]:
+            for name in _buckets_in_scope(scope, buckets, only):
                 settings = buckets.get(name, {})
-                is_acl = scope == name and given_by(acl_rights(settings, ACL)) == given_by(rights)
-                is_policy = scope == name and LEGACY_POLICY in settings
-                found.append(
-                    PublicEntry(
-                        name,
-                        "policy" if is_policy else "acl" if is_acl else "grant",
-                        [scope],
-                        [*rights],
-                        "expiry" if is_expired else "",
-                        rules_of(name, settings).has_deny,
-                    )
-                )
-        return sorted(found, key=lambda one: one.bucket)
+                source: Literal["policy", "acl", "grant"] = "grant"
+                if scope == name and LEGACY_POLICY in settings:
+                    source = "policy"
+                elif scope == name and given_by(acl_rights(settings, ACL)) == given_by(rights):
+                    source = "acl"
+                has_deny = rules_of(name, settings).has_deny
+                entries.append(PublicEntry(name, source, [scope], [*rights], "expiry" if is_expired else "", has_deny))
+        return sorted(entries, key=lambda entry: entry.bucket)
 
     async def _withdraw_grants(self, buckets: _Buckets, only: str) -> list[PublicEntry]:
+        """Remove the anonymous key's grants on the bucket `only`, or on all if that is empty, and return them."""
         withdrawn: list[PublicEntry] = []
 
         def changed(key: AccessKey | None) -> AccessKey | None:
             # A retry may find that its first attempt took effect, and must still report that.
-            if key is None or not (found := self._granted(key, buckets, only)):
+            entries = [] if key is None else self._granted(key, buckets, only)
+            if key is None or not entries:
                 return None
-            _check_separable(found, only)
-            withdrawn[:] = found
-            scopes = {one.places[0] for one in found}
-            return msgspec.structs.replace(
-                key, grants={one: key.grants[one] for one in key.grants if one not in scopes}
-            )
+            _check_separable(entries, only)
+            withdrawn[:] = entries
+            scopes = {entry.places[0] for entry in entries}
+            remaining = {scope: rights for scope, rights in key.grants.items() if scope not in scopes}
+            return msgspec.structs.replace(key, grants=remaining)
 
         await self._keys.change(ANONYMOUS_ID, changed)
         return withdrawn
 
     async def _close_settings(self, bucket: str) -> PublicClosure:
+        """Close the public access that a bucket's own record gives, and return what was changed."""
         closure = PublicClosure()
 
         def changes(settings: Mapping[str, str]) -> dict[str, str]:
             nonlocal closure
-            found, changed = _closing(bucket, settings)
-            closure = found if changed else closure
+            planned, changed = _closing(bucket, settings)
+            if changed:  # a retry that finds nothing left to do keeps the report of the earlier attempt
+                closure = planned
             return changed
 
         # Not through `BucketPolicies`: no Deny changes, and BlockPublicPolicy must not refuse a narrower policy.
@@ -143,20 +159,32 @@ class PublicGateway:
         return closure
 
 
+def _buckets_in_scope(scope: str, buckets: _Buckets, only: str) -> list[str]:
+    """Return the bucket names under which a grant is reported. Without `only`, a `prefix*` is itself among them."""
+    pattern = scope.partition("/")[0]
+    if only:
+        return [only] if covers(pattern, only) else []
+    if not pattern.endswith("*"):
+        return [pattern]
+    return [pattern, *(name for name in buckets if covers(scope, name))]
+
+
 def _stored_in(bucket: str, settings: Mapping[str, str]) -> list[PublicEntry]:
     """Return the entries in a bucket's own record: its suspended ACL, those of files, and statements."""
-    found = []
+    entries = []
     rules = rules_of(bucket, settings)
     if rules.policy and not rules.policy.is_readable:
         # This node denies everything under it, but others do not.
         raise NotSafe("judging public access", [f"the policy of bucket {bucket} needs a later release on this node"])
     if ignored := acl_rights(settings, IGNORED_ACL):
-        found.append(PublicEntry(bucket, "acl", [bucket], [*ignored], "IgnorePublicAcls", rules.has_deny))
+        entries.append(PublicEntry(bucket, "acl", [bucket], [*ignored], "IgnorePublicAcls", rules.has_deny))
     if rules.file_acls == "on":
-        found.append(PublicEntry(bucket, "file_acls", [bucket], ["get"], rules.acl_block, rules.has_deny))
-    for statement, written, resources, actions in openings(bucket, rules.policy) if rules.policy else ():
+        entries.append(PublicEntry(bucket, "file_acls", [bucket], ["get"], rules.acl_block, rules.has_deny))
+    if not rules.policy:
+        return entries
+    for statement, written, resources, actions in openings(bucket, rules.policy):
         is_suspended = rules.is_restricted and statement.is_public
-        found.append(
+        entries.append(
             PublicEntry(
                 bucket,
                 "policy",
@@ -168,7 +196,7 @@ def _stored_in(bucket: str, settings: Mapping[str, str]) -> list[PublicEntry]:
                 statement.index,
             )
         )
-    return found
+    return entries
 
 
 def _closing(bucket: str, settings: Mapping[str, str]) -> tuple[PublicClosure, dict[str, str]]:
@@ -179,19 +207,22 @@ def _closing(bucket: str, settings: Mapping[str, str]) -> tuple[PublicClosure, d
     if acls.mode_of(settings) == "on":
         # Not "off": private files would be public as soon as the bucket is opened again.
         changes[acls.SETTING] = acls.stored_mode("private-only")
-    if policy is None or not any(one.statement for one in entries):
+    if policy is None or not any(entry.statement for entry in entries):
         return PublicClosure(entries), changes
     text, removed = for_keys_only(bucket, policy)
-    narrowed = [one for one in entries if one.statement and one.statement_index not in removed]
-    closure = PublicClosure([one for one in entries if one not in narrowed], narrowed, {bucket: policy.text})
-    return closure, changes | {POLICY: text and msgspec.json.encode(text).decode()}
+    narrowed = [entry for entry in entries if entry.statement and entry.statement_index not in removed]
+    closed = [entry for entry in entries if entry not in narrowed]
+    changes[POLICY] = msgspec.json.encode(text).decode() if text else ""
+    return PublicClosure(closed, narrowed, {bucket: policy.text}), changes
 
 
 def _check_separable(granted: list[PublicEntry], bucket: str) -> None:
-    for one in granted:
-        if bucket and (scope := one.places[0]).endswith("*") and "/" not in scope:
+    """Raise RequestInvalid if one bucket is to be closed, but a grant on it also covers other buckets."""
+    for entry in granted:
+        scope = entry.places[0]
+        if bucket and scope.endswith("*") and "/" not in scope:
             raise RequestInvalid(
                 "bucket",
                 f"the grant on {scope} covers other buckets too, so nothing was changed; close all buckets, or first "
-                f"run: dynafs key deny anonymous {shlex.quote(scope)} {','.join(one.rights)}",
+                f"run: dynafs key deny anonymous {shlex.quote(scope)} {','.join(entry.rights)}",
             )

@@ -1,4 +1,4 @@
-"""What a client asks for, in terms that all APIs share."""
+"""The requests that API handlers pass to the gateway, and the result of a write. They do not depend on the API."""
 
 from enum import Enum, auto
 from typing import NamedTuple
@@ -34,14 +34,20 @@ class Replaces(Enum):
 
 
 class Write(NamedTuple):
-    """A write or a delete of one file.
+    """A write or a delete of one object.
 
-    request: the idempotency key. replaces: in a keep-both bucket, the versions of a context that the client has read,
-    or the current ones; with None, a write adds a sibling and a delete removes all versions. creates_bucket: a missing
-    bucket is created with the default policy, except by a delete or a multipart completion. lock: of the new version;
-    without a retention it gets the bucket's default. marks_missing: in a versioned bucket, a delete adds a marker even
-    if there is no file. recheck: see `Recheck`. event: see `WriteTarget`; a copy or a completion replaces the default.
-    encryption: None for the default of the bucket.
+    condition: the precondition, such as If-Match.
+    request: the idempotency key.
+    replaces: which versions to replace in a bucket that keeps concurrent writes as siblings: those of a causal context
+        that the client has read, or the current ones. With None, a write adds a sibling and a delete removes all.
+    creates_bucket: whether a missing bucket is created with the default policy. Deletes and multipart completions never
+        create one.
+    lock: the Object Lock settings of the new version. Without a retention, it gets the bucket's default.
+    marks_missing: whether a delete in a versioned bucket adds a delete marker even if there is no object.
+    recheck: called before the commit, to reject a caller who has lost the permission.
+    event: the type of the event notification. A copy or a multipart completion replaces the default.
+    actor: returns the caller, for that notification.
+    encryption: None for the bucket's default.
     """
 
     name: FileName
@@ -59,9 +65,15 @@ class Write(NamedTuple):
 
 
 class CopySource(NamedTuple):
-    """The file that a copy reads. session: see `FileGateway.stat`. is_moved: it is deleted after the copy. request: the
-    idempotency key of that delete. version_id: None for the current version. customer_key: of an SSE-C file; without
-    it, the copy has the same key. keeps_encryption: the copy is no new file, so the bucket's default does not apply."""
+    """The object that a copy reads.
+
+    session: the client's read-your-writes token; see `FileGateway.stat`.
+    is_moved: whether the source is deleted after the copy.
+    request: the idempotency key of that delete.
+    version_id: None for the current version.
+    customer_key: the SSE-C key of the source. Without it, the copy of an SSE-C object keeps the same key.
+    keeps_encryption: the copy does not count as a new object, so the bucket's default encryption does not apply.
+    """
 
     name: FileName
     session: str | None = None
@@ -73,8 +85,11 @@ class CopySource(NamedTuple):
 
 
 class Written(NamedTuple):
-    """A confirmed write. is_available: its bucket is, so the client needs a session token to be sure to read it.
-    source_version_id: of the version that a copy has read."""
+    """The result of an acknowledged write.
+
+    is_available: the bucket uses a sloppy quorum, so the client needs a session token to be sure to read this write.
+    source_version_id: the id of the version that a copy has read.
+    """
 
     receipt: Receipt
     is_available: bool

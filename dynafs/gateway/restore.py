@@ -1,4 +1,7 @@
-"""Restores: an earlier state of a file becomes its newest version.
+"""Restores one object, by making its state at an earlier time its newest version.
+
+The input is a `PastFile`. Its `head` is the object's newest version or delete marker, and its `then` is the version
+that was current at that time, or None if the object did not exist.
 
 A restore only adds versions and delete markers, so another one can undo it. It skips files that are already as wanted,
 so it can be repeated after an interruption, and nodes keep no state for it. Each write is conditional on the head that
@@ -51,8 +54,11 @@ class RestoreOutcome(StrEnum):
 
 
 class Restored(NamedTuple):
-    """The result for one file. version_id, size_bytes: of the version to bring back. new_version_id: of the version or
-    marker that was added."""
+    """The result of a restore for one object.
+
+    version_id, size_bytes: describe the version to bring back.
+    new_version_id: the id of the version or delete marker that was added.
+    """
 
     path: str
     outcome: RestoreOutcome
@@ -63,7 +69,10 @@ class Restored(NamedTuple):
 
 
 class Restorer(NamedTuple):
-    """Restores files for one request. started_ms: files written after this are conflicts; None on the first page."""
+    """Restores the objects of one page of a restore.
+
+    started_ms: when the restore began; None on the first page. Objects written after this are conflicts.
+    """
 
     gateway: FileGateway
     bucket: str
@@ -83,6 +92,7 @@ class Restorer(NamedTuple):
             return _result(file, RestoreOutcome.FAILED)._replace(error=error)
 
     async def _restore(self, file: PastFile) -> Restored:
+        """Restore an object unless it must be left alone, and retry the write after transient errors."""
         if file.is_unavailable:
             return _result(file, RestoreOutcome.UNAVAILABLE)
         if await self._is_restored(file, file.head):
@@ -101,12 +111,16 @@ class Restorer(NamedTuple):
         return result._replace(new_version_id=await self._write(file))
 
     async def _admit(self, file: PastFile) -> None:
+        """Raise unless the client may read the old version and write the object, or delete one that did not exist."""
         if file.then:
             await self.authorize(Action.GET_VERSION, self.bucket, file.path, file=file.then.version)
         await self.authorize(Action.PUT_FILE if file.then else Action.DELETE_FILE, self.bucket, file.path)
 
     async def _write(self, file: PastFile) -> str:
-        """Add the version or marker, and return its id."""
+        """Add a copy of the old version, or a delete marker, and return its id.
+
+        The caller must have seen that versioning is enabled, so that the replaced version stays in the history.
+        """
         name = FileName(self.bucket, file.path)
         condition = WriteCondition(upload_id=file.head.upload_id)
         write = Write(name, condition, recheck=partial(self._admit, file), event=COPY, actor=self.actor)
@@ -126,6 +140,7 @@ class Restorer(NamedTuple):
         return written.receipt.version.version_id
 
     async def _current(self, name: FileName) -> tuple[Version | None, str]:
+        """Return an object's current version and its id; for a deleted object, None and the id of its marker."""
         try:
             version = await self.gateway.newest(name)
         except NotFound as error:
@@ -136,13 +151,19 @@ class Restorer(NamedTuple):
         return Attributes(acl=await self.choose_acl(name, version) if self.choose_acl else None)
 
     async def _is_restored(self, file: PastFile, current: Version | None) -> bool:
+        """Return whether the current version already equals what a restore would write."""
         if current is None or not current.is_file:
             return file.then is None
-        if file.then is None or (old := file.then.version).etag != current.etag:
+        if file.then is None:
+            return False
+        old = file.then.version
+        if old.etag != current.etag:
             return False
         if old.contents == current.contents:
             return True
-        return (await self._attributes(FileName(self.bucket, file.path), old)).of(old).contents == current.contents
+        # A restored version may differ from the old one in its ACL.
+        attributes = await self._attributes(FileName(self.bucket, file.path), old)
+        return attributes.of(old).contents == current.contents
 
 
 def _result(file: PastFile, outcome: RestoreOutcome) -> Restored:
