@@ -1,4 +1,4 @@
-"""Calls: send a request to any node, this one included."""
+"""Sends a request to any node, so that callers need not treat their own node differently from its peers."""
 
 import asyncio
 from functools import partial
@@ -53,7 +53,9 @@ class Calls:
             future = self._loop.create_future()
             future.set_result(answer)
             return future
-        return self._disk.guard(answer) if request.is_transfer and body else answer
+        if request.is_transfer and body:
+            return self._disk.guard(answer)  # a local disk that hangs must time out, as a peer would
+        return answer
 
     def serve(self, request: Question[R], body: bytes | bytearray = b"") -> "Answer[R] | asyncio.Future[Answer[R]]":
         """Serve a request that this node sends to itself. Raises DynafsError."""
@@ -68,7 +70,7 @@ class Calls:
 
 
 def _report_failure(serving: "asyncio.Future[Any]") -> None:
-    """A quorum takes an error in this node for one failed owner, and succeeds without it."""
+    """Count and log the failure of a local request. A quorum would hide it, by succeeding without this node."""
     if serving.cancelled() or (error := serving.exception()) is None:
         return
     # A write is answered with `Storing`, and the store counts its failure.

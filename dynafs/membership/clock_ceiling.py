@@ -1,7 +1,8 @@
-"""Where the ceiling of a node's hybrid clock is stored.
+"""Reads the ceiling of a node's hybrid logical clock: a durable upper bound on all times that the clock has issued.
 
-A clock that has started again (`replica.stamps`) keeps its ceiling in a fact. Release 0.4.0 knows only the first name
-of the clock and the store's ceiling, which must therefore never fall: after a downgrade, times would be issued again.
+The store normally keeps the ceiling. But a clock can be rewound and continue under a new name (`replica.stamps`), and
+its lower ceiling is then kept separately, as a fact (a named value in the node's store). The store's own ceiling must
+never fall: release 0.4.0 knows only that one and the clock's first name, and would issue times again after a downgrade.
 """
 
 from dynafs.ports import Store

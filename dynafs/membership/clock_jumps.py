@@ -1,4 +1,6 @@
-"""Jumps of a node's wall clock, which must not end what cannot be restored.
+"""Detects forward jumps of a node's wall clock, so that they do not make data expire early.
+
+A jump is *in doubt* until the node believes it. The *steady* time is the wall clock minus all jumps in doubt.
 
 Problem: other nodes notice one wrong clock. But all nodes take their time from the same source, and a single node has
 no others. If that time jumps ahead, lifecycle rules delete young files, locks end, and tombstones are removed.
@@ -31,13 +33,13 @@ JUMP_MS_MAX = HOUR_MS
 #: A starting node doubts that it was off for longer.
 DOWNTIME_MS_MAX = 35 * 24 * HOUR_MS
 DOUBT_MS_MAX = 24 * HOUR_MS
-#: Pause between looks at a clock that has been in doubt since the start.
+#: Pause between checks of a clock that has been in doubt since the start.
 WATCH_INTERVAL_S = 1.0
 JUMP_FACT = "clock_jump"
 
 
 class _Jump(msgspec.Struct, frozen=True):
-    """The wall clock went from one time to the other. Later jumps of a running clock move both."""
+    """A jump of the wall clock. If the clock jumps again while the node runs, both times are shifted with it."""
 
     from_ms: int
     to_ms: int
@@ -56,23 +58,29 @@ class _Jump(msgspec.Struct, frozen=True):
 
 
 class ClockJumps:
-    """Watches one node's wall clock whenever it is asked."""
+    """Tracks the jumps of one node's wall clock. Each query checks the clock anew."""
 
     def __init__(self, clock: Clock, store: Store, last_run_ms: int) -> None:
-        """last_run_ms: the latest wall-clock time at which the node is known to have run, 0 if it never has."""
+        """Load the stored jumps, and check for one since the last run.
+
+        last_run_ms: the latest wall-clock time at which the node is known to have run, 0 if it never has.
+        """
         self._clock = clock
         self._store = store
         #: those in doubt, oldest first
         self._jumps = _stored_jumps(store)
-        self._last_run_ms = max([last_run_ms, *(one.to_ms for one in self._jumps)])
-        #: the wall clock minus the uptime at the last look, None before the first at a clock that is set
+        self._last_run_ms = max([last_run_ms, *(jump.to_ms for jump in self._jumps)])
+        #: the wall clock minus the uptime at the last check; None until a check finds the clock set
         self._offset_ms: float | None = None
         self._watching: asyncio.Task[None] | None = None
         self.doubted_ms()
 
     def start(self) -> None:
-        """Watch for the correction of a clock that is in doubt. If an idle node missed it and then lost power, its next
-        boot with the same error would look like time that has passed."""
+        """Start watching for the correction of a clock that is in doubt.
+
+        If an idle node missed the correction and then lost power, its next boot with the same clock error would look
+        like time that has passed.
+        """
         if self._jumps:
             self._watching = supervised("watch for a corrected clock", self._watch)
 
@@ -88,58 +96,69 @@ class ClockJumps:
     def steady_ms(self) -> int:
         """Return the wall clock without the jumps that are in doubt."""
         now_ms = self._clock.wall_ms()
-        return now_ms - self._look(now_ms)
+        return now_ms - self._check_clock(now_ms)
 
     def doubted_ms(self) -> int:
         """Return the size of the jumps that are in doubt, 0 if there is none."""
-        return self._look(self._clock.wall_ms())
+        return self._check_clock(self._clock.wall_ms())
 
     def accept(self) -> None:
         """Believe the clock from now on."""
-        self._keep([])
+        self._save([])
 
-    def _look(self, now_ms: int) -> int:
+    def _check_clock(self, now_ms: int) -> int:
+        """Update the jumps from a reading of the wall clock, and return the total size of those in doubt."""
         if now_ms < EARLIEST_MS:
             # A machine without a battery has yet to learn the time. That is neither a jump nor a correction.
             return 0
         offset_ms = now_ms - 1000 * self._clock.uptime_s()
-        before_ms = self._offset_ms
+        previous_offset_ms = self._offset_ms
         self._offset_ms = offset_ms
-        gained_ms = 0 if before_ms is None else round(offset_ms - before_ms)
+        gained_ms = 0 if previous_offset_ms is None else round(offset_ms - previous_offset_ms)
         jumps = _after_correction(self._jumps, now_ms, gained_ms) if self._jumps else []
-        if before_ms is None:
-            found = self._new_jump(self._last_run_ms, now_ms, is_at_start=True)
+        if previous_offset_ms is None:
+            new_jump = self._new_jump(self._last_run_ms, now_ms, is_at_start=True)
         else:
-            found = self._new_jump(now_ms - gained_ms, now_ms, is_at_start=False)
-        if found is not None:
-            log.warning("clock.jumped", ahead_ms=found.size_ms)
+            new_jump = self._new_jump(now_ms - gained_ms, now_ms, is_at_start=False)
+        if new_jump is not None:
+            log.warning("clock.jumped", ahead_ms=new_jump.size_ms)
             # What a running clock gains is no time that has passed. Time in which the node was off counts, or one that
             # is started only now and then would fall far behind.
-            jumps = [*(_Jump(one.from_ms + gained_ms, one.to_ms + gained_ms) for one in jumps), found]
-        self._keep([one for one in jumps if now_ms < one.doubted_until_ms])
+            jumps = [_Jump(jump.from_ms + gained_ms, jump.to_ms + gained_ms) for jump in jumps]
+            jumps.append(new_jump)
+        self._save([jump for jump in jumps if now_ms < jump.doubted_until_ms])
         return _size_ms(self._jumps)
 
     def _new_jump(self, expected_ms: int, now_ms: int, *, is_at_start: bool) -> _Jump | None:
         """Return the jump from the expected time, if there is one and the jump is too great."""
         allowed_ms = DOWNTIME_MS_MAX if is_at_start else JUMP_MS_MAX
-        return _Jump(expected_ms, now_ms, is_at_start) if expected_ms and now_ms - expected_ms > allowed_ms else None
+        if expected_ms and now_ms - expected_ms > allowed_ms:
+            return _Jump(expected_ms, now_ms, is_at_start)
+        return None
 
-    def _keep(self, jumps: list[_Jump]) -> None:
+    def _save(self, jumps: list[_Jump]) -> None:
         if jumps != self._jumps:
             self._jumps = jumps
             put_fact_soon(self._store, JUMP_FACT, msgspec.json.encode(jumps))
 
 
 def _size_ms(jumps: list[_Jump]) -> int:
-    return sum(one.size_ms for one in jumps)
+    return sum(jump.size_ms for jump in jumps)
 
 
 def _after_correction(jumps: list[_Jump], now_ms: int, gained_ms: int) -> list[_Jump]:
-    """Return what is left of some jumps if the clock was set back. gained_ms: since the last look of this run."""
+    """Return what remains of the jumps if the clock was set back, and the same jumps if it was not.
+
+    gained_ms: how much the wall clock has gained on the uptime since this run's last check; negative if it lost.
+    """
     if gained_ms < -JUMP_MS_MAX:
-        left_ms = _size_ms([one for one in jumps if now_ms - gained_ms < one.doubted_until_ms]) + gained_ms
+        # The running clock was set back by a known amount.
+        uncorrected_ms = now_ms - gained_ms
+        doubted = [jump for jump in jumps if uncorrected_ms < jump.doubted_until_ms]
+        left_ms = _size_ms(doubted) + gained_ms
+        # What remains of jumps at a start is taken for real downtime, if it is short enough.
         # Otherwise a node that always boots with a wrong clock would fall behind by all the time that it is off.
-        is_downtime = all(one.is_at_start for one in jumps) and left_ms <= min(DOWNTIME_MS_MAX, -gained_ms)
+        is_downtime = all(jump.is_at_start for jump in jumps) and left_ms <= min(DOWNTIME_MS_MAX, -gained_ms)
         return [_Jump(now_ms - left_ms, now_ms)] if left_ms > JUMP_MS_MAX and not is_downtime else []
     if now_ms < jumps[-1].to_ms - JUMP_MS_MAX:
         # It was set back by an unknown amount, as during a restart.

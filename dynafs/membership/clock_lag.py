@@ -1,4 +1,7 @@
-"""How far the slowest clock of the members is behind this node's: by so much, a write can look older than it is."""
+"""Measures how far the slowest member's wall clock is behind this node's.
+
+A write is dated by the clock of the node that makes it, so it can look older than it is by up to this lag.
+"""
 
 import asyncio
 import math
@@ -20,20 +23,22 @@ class ClockLag:
     def __init__(self, cluster: Cluster, clock: Clock) -> None:
         self._cluster = cluster
         self._clock = clock
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self._measured_s = -math.inf
         #: as last measured; 0 unless some clock is certainly behind
         self.lag_ms = 0
 
     async def measure(self) -> None:
         """Ask the live members for their clocks, unless that was done a moment ago."""
-        async with self._turn:
+        async with self._lock:
             if self._clock.monotonic_s() - self._measured_s <= REUSED_S:
                 return
             cluster = self._cluster
             asked_ms = self._clock.wall_ms()
             calls = [cluster.call(node, ReadClock()) for node in cluster.others if cluster.is_up(node)]
             await wait_for_enough(calls, lambda: sum(map(has_replied, calls)) >= len(calls) // 2, WAIT_S)
-            slowest_ms = min((call.result().message.wall_ms for call in calls if has_replied(call)), default=asked_ms)
+            clocks_ms = [call.result().message.wall_ms for call in calls if has_replied(call)]
+            slowest_ms = min(clocks_ms, default=asked_ms)
+            # Network delay cannot explain a clock that shows a time before the request was sent.
             self.lag_ms = self._clock.wall_ms() - slowest_ms if slowest_ms < asked_ms else 0
             self._measured_s = self._clock.monotonic_s()

@@ -1,4 +1,9 @@
-"""The cluster as one coordinator sees it: owners, live nodes, read order, and calls."""
+"""One node's view of its cluster: which nodes own a key, which are up, in what order to try them, and how to call them.
+
+The *ring* lists the members and assigns each key to its *owners*. *Fallbacks* stand in for owners that are down. A
+member is *out* if the cluster has decided to go on without it, and *away* while it is out or still returning. The *wire
+version* is the version of the protocol between nodes, which differs during a rolling upgrade.
+"""
 
 import asyncio
 from collections.abc import Iterable, Sequence
@@ -51,14 +56,14 @@ class Cluster:
         self.deadlines = Deadlines(self.loop, calls.timeout_s)
         self.hedges = Hedges(self.loop)
         self.latencies = PeerLatency(self.loop.time)
-        #: of small records, which all owners get, and which show a slow disk even while reads are cached
+        #: latencies of small writes, which all owners get, and which show a slow disk even while reads are cached
         self.write_latencies = PeerLatency(self.loop.time)
         self.slowdowns = {
             "reads": Slowdowns(self.latencies, self.loop.time),
             "writes": Slowdowns(self.write_latencies, self.loop.time),
         }
         self.patience = Patience(self.me, membership, limits, self.round_trips_s)
-        #: of reads of chunks on this node and its LAN
+        #: latency of reads of chunks on this node and its LAN
         self.disk_latency = PeakLatency(self.loop.time)
         #: {nodes: (loop time at which the entry expires, read order)}
         self._read_orders: dict[tuple[str, ...], tuple[float, tuple[str, ...]]] = {}
@@ -79,7 +84,7 @@ class Cluster:
         await self._consensus.catch_up(nodes)
 
     async def catch_up_to_serve(self, nodes: Sequence[str]) -> None:
-        """Like `catch_up`, for a client's request, which can go on by a state that the disk has rejected."""
+        """Fetch a newer ring state for a client's request, which can use it even if the disk fails to store it."""
         with suppress(StoreError):
             await self._consensus.catch_up(nodes)
 
@@ -95,15 +100,16 @@ class Cluster:
 
     @property
     def is_in(self) -> bool:
-        """Whether this node is a member that is neither out nor returning, so that every change of settings waits for
-        it."""
+        """Whether this node is a member that is not away, so that every change of settings waits for it."""
         view = self._register.view
         return self.me in view.nodes and self.me not in view.away
 
     @property
     def knows_confirmed_ring_states(self) -> bool:
-        """Whether this node has every ring state that all members have confirmed. One outside the ring is not told, and
-        one with a new or restored disk may have lost it."""
+        """Whether this node has every ring state that all members have confirmed.
+
+        A node outside the ring is not told of them, and one with a new or restored disk may have lost them.
+        """
         return self.is_in and self._register.is_reliable
 
     @property
@@ -118,8 +124,10 @@ class Cluster:
 
     @property
     def may_commit(self) -> bool:
-        """Whether this node may finish the commits that it began as an owner. Outside the ring it is not told when a
-        bucket becomes versioned, and could overwrite a file's history."""
+        """Whether this node may finish the commits that it began as an owner.
+
+        Outside the ring, it is not told when a bucket becomes versioned, and could overwrite an object's history.
+        """
         view = self._register.view
         return self.me not in view.away and (not view.state.has_history or self.me in view.nodes)
 
@@ -131,16 +139,23 @@ class Cluster:
 
     @property
     def required(self) -> list[str]:
-        """Those of `others` that must answer before a step of all members."""
+        """The other members that are not out. A step that needs all members waits for these."""
         return [node for node in self.others if node not in self.view.out]
 
     @property
     def witnesses(self) -> list[str]:
-        """Those of `others` that must be heard before this node's disk is trusted. One that is out counts while the two
-        own a partition together: it may have the only other copy of a write."""
+        """The other members that must be heard before this node's disk is trusted.
+
+        A member that is out counts while it shares a partition with this node: it may have the only other copy of a
+        write.
+        """
         view = self.view
-        shared = frozenset[str]().union(*(one for one in view.owner_sets if self.me in one)) if view.out else ()
-        return [node for node in self.others if node not in view.out or node in shared]
+        co_owners: set[str] = set()
+        if view.out:
+            for owners in view.owner_sets:
+                if self.me in owners:
+                    co_owners.update(owners)
+        return [node for node in self.others if node not in view.out or node in co_owners]
 
     def supports(self, node: str, feature: Capability, *, unknown: Assumed) -> bool:
         """Return whether the last connection to a node had the wire version of a feature or a request."""
@@ -166,7 +181,7 @@ class Cluster:
         return {node: self.membership.link(node).round_trip_s for node in self.others if self.is_up(node)}
 
     def longest_round_trip_s(self) -> float:
-        """Return the round trip to the farthest of them."""
+        """Return the round-trip time to the farthest member that is up."""
         return max(self.round_trips_s().values(), default=0.0)
 
     @property
@@ -179,8 +194,10 @@ class Cluster:
         return max([self.membership.link(node).width for node in self.others], default=1)
 
     def is_replying(self, node: str, asked_s: float) -> bool:
-        """Return whether the link explains that a transfer has not ended: replies are streaming in from the node, or
-        the first bytes cannot be here yet. asked_s: loop time of the request."""
+        """Return whether an unfinished transfer from a node is still streaming in, or cannot have arrived yet.
+
+        asked_s: loop time of the request.
+        """
         link = self.membership.link(node)
         pause_s = min(PAUSE_ROUND_TRIPS * link.round_trip_s, self.limits.pause_s)
         return self.loop.time() < max(link.busy_until_s, asked_s) + pause_s
@@ -201,13 +218,14 @@ class Cluster:
         return order
 
     def by_commit_preference(self, nodes: Iterable[str]) -> list[str]:
-        """Return nodes in the order in which a commit should try them: as given, but those that drain after the other
-        live ones. Unlike the read order it is the same at all nodes, so that the writes of a file meet at one owner."""
+        """Return nodes in the order in which a commit should try them: as given, then draining ones, then those down.
+
+        Unlike the read order, this is the same on all nodes, so that the writes of an object meet at one owner.
+        """
         return sorted(nodes, key=lambda node: (not self.is_up(node), node in self.membership.draining))
 
     def note_unanswered(self, nodes: Iterable[str], waited_s: float) -> None:
-        """Count a reply still missing after `waited_s` as a latency of that length, so that reads try slow nodes
-        last."""
+        """Count a reply that is missing after `waited_s` as that latency, so that reads try slow nodes last."""
         for node in nodes:
             if node != self.me:
                 self.latencies.add(node, waited_s)

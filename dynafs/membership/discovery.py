@@ -1,4 +1,4 @@
-"""Discovery: how a node that has one address finds its cluster and joins its gossip.
+"""Finds a node's cluster from a few known addresses (its seeds), and joins the node to the cluster's gossip.
 
 A node without members in its settings asks its seeds, until one replies, for the parameters of the cluster, its ring
 state and the addresses of its members. Each node also asks every connected peer that is missing from gossip for its
@@ -76,12 +76,10 @@ def checked_introduction(answer: Answer[Any]) -> Introduction:
     if not isinstance(intro, Introduction):
         raise RemoteProtocolError(f"expected Introduction, got {type(intro).__name__}")
     count = intro.partitions
-    if not (
-        all(1 <= copies <= intro.n for copies in (intro.n, intro.r, intro.w))
-        and 1 <= count <= PARTITION_COUNT_MAX
-        and not count & (count - 1)
-        and 0 <= intro.gossip_port <= PORT_MAX
-    ):
+    has_valid_quorums = all(1 <= copies <= intro.n for copies in (intro.n, intro.r, intro.w))
+    has_valid_partitions = 1 <= count <= PARTITION_COUNT_MAX and count.bit_count() == 1  # a power of two
+    has_valid_port = 0 <= intro.gossip_port <= PORT_MAX
+    if not (has_valid_quorums and has_valid_partitions and has_valid_port):
         raise RemoteProtocolError(
             f"invalid cluster parameters: n={intro.n} r={intro.r} w={intro.w} partitions={count} "
             f"gossip_port={intro.gossip_port}"
@@ -101,8 +99,13 @@ class Discovery:
         peers: Callable[[], Sequence[str]],
         info: Callable[[], Mapping[str, str]],
     ) -> None:
-        """call: sends a request to a connected peer. host_of: returns a connected peer's host, "" for any other node.
-        peers: returns the nodes that gossip should include. info: returns current values for fields of NodeInfo."""
+        """Create the discovery of a node. Nothing is contacted before `start`.
+
+        call: sends a request to a connected peer.
+        host_of: returns a connected peer's host, and "" for any other node.
+        peers: returns the nodes that gossip should include.
+        info: returns current values for fields of NodeInfo.
+        """
         self._gossip = gossip
         self._call = call
         self._host_of = host_of
@@ -113,7 +116,10 @@ class Discovery:
         self.seeds_tried = asyncio.Event()
 
     def start(self, seeds: Sequence[str], ask_at: AskAt, on_addresses: OnAddresses) -> None:
-        """Start contacting peers and seeds. on_addresses: called with {node: HOST:PORT} as reported by a seed."""
+        """Start contacting peers and seeds.
+
+        on_addresses: called with {node: HOST:PORT} as reported by a seed.
+        """
         self._tasks.append(supervised("introduction to peers", self._join_peers))
         if seeds:
             join_seeds = partial(self._join_seeds, seeds, ask_at, on_addresses)
@@ -122,23 +128,28 @@ class Discovery:
             self.seeds_tried.set()
 
     def search(self, leads: Callable[[], Collection[str]], ask_at: AskAt, on_addresses: OnAddresses) -> None:
-        """Also contact the addresses at which a missed member may be now. leads: returns them."""
+        """Start looking for members that may have moved to another address.
+
+        leads: returns the addresses to try.
+        """
 
         async def follow_leads() -> None:
             pause_s = RETRY_S
             while True:
                 await asyncio.sleep(pause_s)
-                found = leads()
-                await asyncio.gather(*(self._join_at(address, ask_at, on_addresses) for address in found))
-                pause_s = min(2 * pause_s, SEARCH_INTERVAL_S) if found else RETRY_S
+                addresses = leads()
+                await asyncio.gather(*(self._join_at(address, ask_at, on_addresses) for address in addresses))
+                pause_s = min(2 * pause_s, SEARCH_INTERVAL_S) if addresses else RETRY_S
 
         self._tasks.append(supervised("search for moved members", follow_leads))
 
     async def greet_peers(self) -> None:
         """Tell each connected peer about this node now; gossip would take some rounds to reach them all."""
-        await asyncio.gather(*(self._join_peer(node, host) for node in self._peers() if (host := self._host_of(node))))
+        hosts = [(node, self._host_of(node)) for node in self._peers()]
+        await asyncio.gather(*(self._join_peer(node, host) for node, host in hosts if host))
 
     async def _join_peers(self) -> None:
+        """Keep announcing this node's state, and contact each connected peer that is missing from gossip."""
         while True:
             await self._gossip.announce(**self._info())
             for node in self._peers():
@@ -155,6 +166,7 @@ class Discovery:
         await self._gossip.join(host, intro.gossip_port)
 
     async def _join_at(self, address: str, ask_at: AskAt, on_addresses: OnAddresses) -> None:
+        """Ask the node at an address for the addresses of the members, and join gossip through it."""
         try:
             answer, host = await ask_at(address)
             intro = checked_introduction(answer)

@@ -1,4 +1,9 @@
-"""The history of a node's disk: whether an earlier disk was lost, and which peers the refill has copied records from.
+"""Records whether a node has lost an earlier disk, and how far its refill has got.
+
+A *refill* copies (pulls) the node's records from its peers; when it ends, the disk is *complete*. A disk that was
+restored from a snapshot may also hold *zombies*: objects that were deleted since, and whose tombstones the peers have
+already removed (reaped). A *sweep* sets those aside. All of this state is kept in *facts*, named values in the node's
+store.
 
 An empty data directory starts a new generation of its node. Each node stores the first generation it saw of every peer.
 A peer that has another generation of this node on record proves that this node lost its disk. A disk that has
@@ -56,11 +61,18 @@ class Loss(msgspec.Struct, omit_defaults=True):
 
 
 class RefillState(msgspec.Struct):
-    """The durable state of a refill. pulled: peers whose records are all copied. is_lost: an earlier disk was lost.
-    lost_before: see `DiskHistory`. is_rolled_back: the disk still has its old data. is_swept: without zombies.
-    heals_by_default, first_start_ms: see `DiskHistory`.
-    used_until, used_ms: the stamp ceiling and the time of the last change that
-    the disk went back to. is_compared: with all other owners, after the refill."""
+    """The durable state of a refill.
+
+    is_complete: the refill has ended, or none was needed.
+    is_lost: an earlier disk was lost.
+    pulled: the peers whose records are all copied.
+    is_rolled_back: the disk went back in time, so it still has old data.
+    is_swept: the sweep for zombies has ended.
+    used_until, used_ms: the clock ceiling and the time of the last change in the state that the disk went back to.
+    is_compared: the disk was compared with all other owners after the refill.
+
+    The other fields are described at the properties of `DiskHistory` with the same names.
+    """
 
     is_complete: bool = False
     is_lost: bool = False
@@ -78,7 +90,10 @@ class RefillState(msgspec.Struct):
 
 
 def first_state(*, is_new: bool) -> bytes:
-    """Return the initial value of STATE_FACT. is_new: False for a directory with data from before refills existed."""
+    """Return the initial value of STATE_FACT.
+
+    is_new: False for a directory with data from a release that had no refills.
+    """
     return msgspec.json.encode(RefillState(is_complete=not is_new, heals_by_default=is_new))
 
 
@@ -86,7 +101,7 @@ class DiskHistory:
     """The history of one node's disk, durable in its store."""
 
     def __init__(self, store: Store, generation: str) -> None:
-        """generation: of this data directory."""
+        """Load the history of the data directory with this generation."""
         self._store = store
         self.generation = generation
         self._state = decode_stored("refill", _decode_state, store.fact(STATE_FACT) or first_state(is_new=True))
@@ -174,7 +189,7 @@ class DiskHistory:
 
     @property
     def used_until(self) -> int:
-        """Of a disk that went back in time: the hybrid time at which it was last changed before that."""
+        """The hybrid time of the last change in the state that a rolled-back disk went back to."""
         return max(self._state.used_until, hybrid_time(self._state.used_ms))
 
     async def note_used(self, wall_ms: int) -> None:
@@ -193,17 +208,19 @@ class DiskHistory:
         """Record that all other owners have the records of this generation of the disk. Raises StoreError."""
         if generation == self.generation:
             self._state.is_compared = True
-            await self._keep()
+            await self._save()
 
     def note_refilled_peer(self, node: str, generation: str) -> None:
         """Store the generation of a refilled peer, unless it may have been refilled without this disk's records.
-        Raises StoreError."""
+
+        Raises StoreError.
+        """
         is_source = self.is_serving and node in self.checked_by and not self.must_compare
         if is_source and self._store.fact(REFILLED_FACT + node) != generation.encode():
             put_fact_soon(self._store, REFILLED_FACT + node, generation.encode())
 
     def has_missed_loss(self, node: str, status: NodeStatus) -> bool:
-        """Of a disk that went back in time: return whether a peer has lost its disk since. Raises StoreError."""
+        """Return whether a peer has lost a disk since the state that this disk went back to. Raises StoreError."""
         known = self._store.fact(REFILLED_FACT + node)
         if known is not None and status.generation:
             return known != status.generation.encode()
@@ -233,11 +250,17 @@ class DiskHistory:
 
     def note_no_peers(self) -> None:
         """Mark a new disk complete: without peers, no record can be missing."""
-        self._state.is_complete |= self.is_blank
+        if self.is_blank:
+            self._state.is_complete = True
 
     def note_loss(self, reason: str, generation: str, lost_before: int | None) -> None:
-        """Treat the disk as lost from now on, and restart the refill: records copied so far may be stale. `keep_loss`
-        makes it durable. lost_before: None if there is no peer to refill from."""
+        """Treat the disk as lost from now on, and restart the refill, since records copied so far may be stale.
+
+        The loss is not durable before `keep_loss`.
+
+        generation: the disk's generation from now on.
+        lost_before: see the property; None if there is no peer to refill from.
+        """
         self.loss_reason = reason
         self.generation = generation
         self._is_loss_kept = False
@@ -264,13 +287,13 @@ class DiskHistory:
         async with self._lock:
             if not self._is_loss_kept:
                 await self.progress.renew(self.generation)
-                await self._keep()
+                await self._save()
                 self._is_loss_kept = True
                 self.progress.clear_doubt()
 
     @property
     def is_loss_total(self) -> bool:
-        """Of a disk that went back in time: whether so many were lost with it that a record may have no replica."""
+        """Whether so many disks were lost along with this rolled-back one that a record may have no replica."""
         return self._state.is_loss_total
 
     def note_total_loss(self) -> None:
@@ -280,7 +303,7 @@ class DiskHistory:
     async def note_swept(self) -> None:
         """Record that the disk holds no deleted files any more."""
         self._state.is_swept = True
-        await self._keep()
+        await self._save()
 
     @property
     def reaped_ms(self) -> int | None:
@@ -296,7 +319,7 @@ class DiskHistory:
     async def note_pulled(self, node: str) -> None:
         """Record that all records of a peer are copied."""
         self._state.pulled.append(node)
-        await self._keep()
+        await self._save()
 
     async def complete(self) -> None:
         """Record that the refill is done; from now on this node answers all reads."""
@@ -308,14 +331,17 @@ class DiskHistory:
 
     @property
     def heals_by_default(self) -> bool:
-        """Whether all founders of the cluster could put members out. An empty disk takes its peers' word for it."""
+        """Whether the cluster puts failed members out by default, because all its founders supported that.
+
+        An empty disk learns this from its peers.
+        """
         return self._state.heals_by_default
 
     def note_older_cluster(self) -> None:
         """Note that a peer does not heal by default. `note_pulled` makes it durable."""
         self._state.heals_by_default = False
 
-    async def _keep(self) -> None:
+    async def _save(self) -> None:
         await self._store.put_fact(STATE_FACT, msgspec.json.encode(self._state))
 
     def has_generation(self, node: str) -> bool:

@@ -1,4 +1,7 @@
-"""Facts that a node finds out again if their write is lost, so that nobody waits for it."""
+"""Stores a fact without waiting for the disk. A fact is a small named value in a node's own store, never replicated.
+
+This is only for facts that the node can find out again if the write is lost.
+"""
 
 import asyncio
 
@@ -12,4 +15,4 @@ def put_fact_soon(store: Store, name: str, value: bytes) -> None:
 
 def _ignore_outcome(stored: "asyncio.Future[None]") -> None:
     if not stored.cancelled():
-        stored.exception()
+        stored.exception()  # keeps asyncio from logging it as never retrieved

@@ -1,9 +1,14 @@
-"""What a node does with the ring state of a peer: adopt it, ignore it, merge it, or stop until an operator chooses.
+"""Decides what to do with a peer's ring state: adopt it, ignore it, merge it, or stop until an operator chooses.
+
+Two states have *forked* if neither descends from the other, as when nodes with empty disks found the cluster a second
+time. They are merged if the data placement of one side prevails (`ring.merge`). If neither does, the ring is *split*,
+and the peer is a *rival*.
 
 A node that knows of a rival serves nothing and does not vote, so neither side acts on the other's data by a placement
 that may be the wrong one. It forgets its rivals at a restart, and finds those that are still there at once.
 
-A node's facts are never copied between nodes, so they meet only through what a node concludes from them.
+A merge does not touch what each node stores about itself, which is never copied between nodes. That state fares as
+follows:
 
 - Kept store keys stay until a state accounts for them, or the master key shows that a rotation has taken them over.
 - The vote on the next version, and the abstention after a lost disk end with the merge's version. No node accepts a
@@ -41,17 +46,20 @@ class Forks:
         self.own_side = {me}
 
     def successor(self, mine: RingState, theirs: RingState, peer: str) -> RingState | None:
-        """Return the state that this node must adopt, None to keep its own. peer: who has the other one, if known."""
-        found = relation(theirs, to=mine)
-        winner = prevailing(mine, theirs) if found is Relation.FORKED else mine
+        """Return the state that this node must adopt, or None to keep its own.
+
+        peer: the node that has the state `theirs`; empty if that is unknown.
+        """
+        their_relation = relation(theirs, to=mine)
+        winner = prevailing(mine, theirs) if their_relation is Relation.FORKED else mine
         if winner is None:
             self._note_rival(peer, theirs)
             return None
         if peer:
             self.rivals.pop(peer, None)
             self.own_side.add(peer)
-        if found is not Relation.FORKED:
-            return theirs if found is Relation.LATER else None
+        if their_relation is not Relation.FORKED:
+            return theirs if their_relation is Relation.LATER else None
         log.warning("ring.merged", peer=peer, own_version=mine.version, peer_version=theirs.version)
         return merged(mine, theirs) if winner is mine else merged(theirs, mine)
 
@@ -81,7 +89,7 @@ class Forks:
         return state
 
     def on_changed(self, state: RingState) -> None:
-        """Forget the rivals that this node's new state has settled with."""
+        """Forget the rivals whose states no longer conflict with this node's new state."""
         self.rivals = {
             peer: theirs
             for peer, theirs in self.rivals.items()

@@ -1,4 +1,4 @@
-"""Whether the sole founder of a cluster, on an empty disk, starts for the first time or has lost its disk.
+"""Finds out whether a node that is about to found a cluster alone is new, or has lost the disk of an existing one.
 
 Its settings name nobody to ask. But members that joined later keep dialing its address, so it listens before it opens
 the data directory. A start that is refused or killed meanwhile has founded nothing.
@@ -39,12 +39,12 @@ async def wait_for_former_member(settings: Settings, credentials: Credentials) -
     """
     loop = asyncio.get_running_loop()
     wait_s = settings.cluster.founding_wait_s
-    found: asyncio.Future[Hello] = loop.create_future()
+    hello: asyncio.Future[Hello] = loop.create_future()
     host, port = split_address(settings.peer_listen)
-    server = await loop.create_server(lambda: _Caller(credentials, found), hosts_to_bind(host), port)
+    server = await loop.create_server(lambda: _Caller(credentials, hello), hosts_to_bind(host), port)
     try:
         log.info("node.founding", wait_s=wait_s)
-        return await asyncio.wait_for(found, wait_s)
+        return await asyncio.wait_for(hello, wait_s)
     except TimeoutError:
         return None
     except RemoteProtocolError as error:
@@ -60,31 +60,32 @@ async def wait_for_former_member(settings: Settings, credentials: Credentials) -
 class _Caller(FramedConnection):
     """Reads the first message of a handshake and hangs up. The caller dials again."""
 
-    def __init__(self, credentials: Credentials, found: "asyncio.Future[Hello]") -> None:
+    def __init__(self, credentials: Credentials, hello: "asyncio.Future[Hello]") -> None:
         super().__init__()
         self._credentials = credentials
-        self._found = found
+        self._hello = hello
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Close a silent connection when the wait ends."""
         super().connection_made(transport)
-        self._found.add_done_callback(lambda _: self.abort())
+        self._hello.add_done_callback(lambda _: self.abort())
 
     def on_handshake(self, message: HandshakeMessage) -> None:
         """End the wait, unless the caller is a newcomer that was merely started before the founder."""
         self.abort()
-        if not isinstance(message, Exchange) or self._found.done():
+        if not isinstance(message, Exchange) or self._hello.done():
             return
         try:
             handshake = self._credentials.answering("")
             handshake.on_message(message)
         except RemoteProtocolError as error:
             # Without the lost secret, a member cannot be authenticated. So this evidence only prevents a first start.
-            problem = f"a node at {self.address.rpartition(':')[0]} expects an existing cluster here ({error.message})"
-            self._found.set_exception(RemoteProtocolError(problem))
+            host = self.address.rpartition(":")[0]
+            problem = f"a node at {host} expects an existing cluster here ({error.message})"
+            self._hello.set_exception(RemoteProtocolError(problem))
             return
         if handshake.theirs is not None and handshake.theirs.ring_version > 1:
-            self._found.set_result(handshake.theirs)
+            self._hello.set_result(handshake.theirs)
 
     def on_violation(self, error: DynafsError) -> None:  # noqa: ARG002
         """Ignore other protocols, such as health probes."""

@@ -1,4 +1,4 @@
-"""Founding: when a node with an empty disk may conclude that there is no earlier data, without asking every member.
+"""Decides when a node with an empty disk may conclude that the cluster is new, without hearing from every member.
 
 A majority of empty nodes is either a new cluster or an old one that lost most of its disks. Only the remaining members
 can tell the two apart, so each of them gets time to connect, and one that is reachable is never skipped.
@@ -28,12 +28,18 @@ class Founding:
         return not self._cluster.others and self._register.refusal is not None
 
     def is_allowed(self, answered: Collection[str]) -> bool:
-        """Return whether the absent members may be skipped. answered: peers that know no earlier disk of this node."""
+        """Return whether the node may start without the absent members.
+
+        The grace period for them begins with the first call that finds no other obstacle.
+
+        answered: the peers that have replied and know of no earlier disk of this node.
+        """
         cluster = self._cluster
         absent = [node for node in cluster.others if node not in answered]
         if not absent:
             return True
-        if 2 * len(absent) > len(cluster.others) or (self._needs_all and cluster.is_member):
+        lacks_majority = 2 * len(absent) > len(cluster.others)
+        if lacks_majority or (self._needs_all and cluster.is_member):
             return False
         if self._register.refusal is not None or any(map(cluster.is_up, absent)):
             return False

@@ -1,4 +1,4 @@
-"""Gossip: spreads which nodes are alive and a few facts about each, by kinship (SWIM with Lifeguard).
+"""Spreads which nodes are alive and some metadata on each, using the library kinship (SWIM with Lifeguard).
 
 Gossip only gives hints: connections decide whether a node can be called, the ring defines owners. It announces
 new nodes and new addresses to the whole cluster, and makes reads avoid a frozen node some seconds before its
@@ -44,19 +44,23 @@ SYNC_S = 10.0
 #: Longest numbers accepted from other nodes, in digits.
 VERSION_DIGITS_MAX = 18
 PORT_DIGITS_MAX = 5
-#: How long keys are understood after a change: members learn of it within less.
+#: How long the former keys are still accepted after a change. Members learn of the change sooner.
 FORMER_KEYS_S = 2.0
 #: Derives gossip's key from the cluster secret, so that it differs from the key of handshakes.
 KEY_PURPOSE = b"dynafs gossip"
-#: Of a node's announcement as JSON. kinship takes 512 bytes, and the numbers in it grow.
+#: Largest size of a node's announcement as JSON. kinship takes 512 bytes, and the numbers in it grow.
 INFO_SIZE_BYTES_MAX = 480
 
 
 class NodeInfo(msgspec.Struct, frozen=True, kw_only=True):
-    """What a node announces about itself, as short strings. host, port: for calls from peers. Without an advertised
-    host, and before wire version 8, they use the IP address that gossip itself shows.
-    ring, epoch: version and epoch of its ring state. wire: its wire version. draining: "1" while it drains.
-    full: "1" while its disk takes no new contents."""
+    """What a node announces about itself, as short strings.
+
+    host, port: where peers call it. Without a host, and before wire version 8, they use its IP address in gossip.
+    ring, epoch: the version and the epoch of its ring state.
+    wire: its wire version.
+    draining: "1" while it drains.
+    full: "1" while its disk takes no new contents.
+    """
 
     port: str = ""
     zone: str = ""
@@ -73,8 +77,8 @@ class NodeInfo(msgspec.Struct, frozen=True, kw_only=True):
 class GossipMember(NamedTuple):
     """Another node in gossip.
 
-    address: HOST:PORT for calls from peers, empty when it announces no valid one. is_avoided: reads should try it last,
-    because it does not respond, has left, or is draining.
+    address: HOST:PORT for calls from peers, empty when it announces no valid one.
+    is_avoided: reads should try it last, because it does not respond, has left, or is draining.
     """
 
     address: str
@@ -93,9 +97,13 @@ class GossipMember(NamedTuple):
 
 
 class GossipObserver(NamedTuple):
-    """Callbacks. on_alive: called with each node that joins or recovers. on_event: called after every event.
-    on_avoided: called with the set of all nodes that reads should try last. on_draining: called with the set of
-    all nodes that announce that they drain, this one included."""
+    """The callbacks through which gossip reports changes.
+
+    on_alive: called with each node that joins or recovers.
+    on_event: called after every event.
+    on_avoided: called with all nodes that reads should try last.
+    on_draining: called with all nodes that announce that they drain, this one included.
+    """
 
     on_alive: Callable[[str], None] = lambda _: None
     on_event: Callable[[], None] = lambda: None
@@ -109,8 +117,12 @@ class Gossip:
     def __init__(
         self, me: str, cluster: str, secrets: Sequence[bytes], salt: bytes, info: NodeInfo, observer: GossipObserver
     ) -> None:
-        """secrets: of the cluster, the present one first. salt: see NodeKeys. info: what this node announces about
-        itself."""
+        """Prepare a node's gossip. Nothing listens before `start`.
+
+        secrets: the cluster's secrets, the present one first. The encryption keys are derived from them.
+        salt: also goes into the keys, and changes when a node is expelled; see NodeKeys.
+        info: what this node announces about itself.
+        """
         if len(msgspec.json.encode(info)) > INFO_SIZE_BYTES_MAX:
             info = msgspec.structs.replace(info, host="")  # peers get it from the ring
         self._me = me
@@ -124,8 +136,11 @@ class Gossip:
         self._gossip: kinship.Cluster | None = None
         #: held while `_gossip` is replaced, and by whatever changes it
         self._lock = asyncio.Lock()
-        #: the IP address that it listens on, and HOST:PORT that it advertises
-        self._bound = self.address = ""
+        #: the IP address that it listens on
+        self._bound = ""
+        #: the HOST:PORT that it advertises
+        self.address = ""
+        #: whether that host is a guess, which `meet` may replace
         self._is_guessing = False
         self._move: asyncio.Task[None] | None = None
         self._listening: asyncio.Task[None] | None = None
@@ -140,8 +155,12 @@ class Gossip:
         self.avoided: frozenset[str] = frozenset()
 
     async def start(self, host: str, port: int, member_host: str = "", **changes: str) -> None:
-        """Listen for gossip; port 0 lets the system choose one. member_host: where peers reach this node, advertised if
-        it listens on all interfaces. changes: new values for fields of NodeInfo. Raises GossipFailed."""
+        """Listen for gossip. Raises GossipFailed.
+
+        port: 0 lets the system choose one.
+        member_host: where peers reach this node. It is advertised if the node listens on all interfaces.
+        changes: new values for fields of NodeInfo.
+        """
         self._info = msgspec.structs.replace(self._info, **changes)
         try:
             self._bound = await asyncio.to_thread(_ip_to_bind, host, member_host)
@@ -159,7 +178,10 @@ class Gossip:
             ) from error
 
     async def _open(self, ip: str, port: int) -> None:
-        """ip: to advertise, empty for the one that it listens on."""
+        """Start kinship and the task that handles its events.
+
+        ip: the address to advertise; empty for the one that it listens on.
+        """
         gossip = kinship.Cluster(
             kinship.Config.lan(
                 name=self._me,
@@ -178,11 +200,15 @@ class Gossip:
         self._listening = supervised("gossip", partial(self._listen, events))
 
     def _can_serve(self, ip: str) -> bool:
+        """Return whether the listening socket supports the address family of an IP address."""
         return is_every_host(self._bound) or ":" not in ip
 
     async def meet(self, host: str) -> None:
-        """Replace a guessed address by the one on the route to a peer. host: the peer's IP address."""
-        if self._is_guessing and (ip := next(filter(self._can_serve, own_ips_towards(host)), "")):
+        """Replace a guessed address by this node's address on the route to a peer's IP address `host`."""
+        ip = ""
+        if self._is_guessing:
+            ip = next(filter(self._can_serve, own_ips_towards(host)), "")
+        if ip:
             self._is_guessing = False
             if joined(ip, self.port) != self.address:
                 self._move = supervised("change of the gossip address", partial(self._move_to, ip))
@@ -201,7 +227,7 @@ class Gossip:
         return split_address(self.address)[1]
 
     async def join(self, host: str, port: int) -> bool:
-        """Contact a node and learn of all members it has; return whether it replied. host: an IP address."""
+        """Contact the node at an IP address and learn of all its members; return whether it replied."""
         await self.meet(host)
         assert self._gossip is not None
         try:
@@ -232,6 +258,7 @@ class Gossip:
         self._changes.append(supervised("change of the gossip key", partial(self._change_salt, salt)))
 
     async def _change_salt(self, salt: bytes) -> None:
+        """Switch to the keys of a new salt, and remove the former keys after FORMER_KEYS_S."""
         assert self._gossip is not None
         async with self._lock:
             former = self._keys
@@ -243,7 +270,9 @@ class Gossip:
             await self._use(self._keys[position])
         await asyncio.sleep(FORMER_KEYS_S)
         async with self._lock:
-            for key in former if gossip is self._gossip else ():
+            if gossip is not self._gossip:
+                return  # it was restarted at another address, with the new keys only
+            for key in former:
                 await gossip.keyring.remove(key)
 
     async def _use(self, key: bytes) -> None:
@@ -257,6 +286,7 @@ class Gossip:
                 self._on_event(event)
 
     def _on_event(self, event: kinship.Event) -> None:
+        """Log a membership event, update the members, and notify the observer."""
         match event:
             case kinship.MemberJoined(member=member) | kinship.MemberRecovered(member=member):
                 self._refresh()
@@ -272,22 +302,24 @@ class Gossip:
         self._observer.on_event()
 
     def _refresh(self) -> None:
+        """Rebuild `members` and `avoided` from kinship's member list, and notify the observer."""
         assert self._gossip is not None
-        found = {}
+        members = {}
         invalid = set()
         for member in self._gossip.members():
             if not is_node_name(member.name):
                 invalid.add(member.name)
             elif member.name != self._me:
-                found[member.name] = _checked_member(member)
+                members[member.name] = _checked_member(member)
         for name in invalid - self._invalid_names:
             log.warning("gossip.name_refused", peer=excerpt(name))
         self._invalid_names = invalid
-        gone = self.avoided - found.keys() | self.members.keys() - found.keys()
-        self.members = found
-        self.avoided = frozenset(gone | {node for node, member in found.items() if member.is_avoided})
+        # A node that has left gossip stays avoided until it returns.
+        gone = self.avoided.union(self.members).difference(members)
+        self.members = members
+        self.avoided = frozenset(gone | {node for node, member in members.items() if member.is_avoided})
         self._observer.on_avoided(self.avoided)
-        infos = {self._me: self._info} | {node: member.info for node, member in found.items()}
+        infos = {self._me: self._info} | {node: member.info for node, member in members.items()}
         self._observer.on_draining(frozenset(node for node, info in infos.items() if info.draining == "1"))
 
     async def close(self) -> None:
@@ -298,6 +330,7 @@ class Gossip:
             await self._stop()
 
     async def _stop(self) -> None:
+        """Stop kinship, after telling any responsive members that this node leaves."""
         await cancel_and_wait(self._listening)
         if self._gossip is not None:
             try:
@@ -323,7 +356,7 @@ def _ip_to_bind(host: str, member_host: str) -> str:
     if takes_ipv4:
         return host
     with suppress(OSError):
-        if all(one[0] == socket.AF_INET6 for one in socket.getaddrinfo(member_host, 0)):
+        if all(family == socket.AF_INET6 for family, *_ in socket.getaddrinfo(member_host, 0)):
             return host
     return EVERY_IPV4_HOST
 
@@ -332,12 +365,12 @@ async def _advertised_ip(host: str, bound: str) -> str:
     """Return the IP address at which peers reach a host; empty if this machine cannot tell."""
     family = socket.AF_UNSPEC if is_every_host(bound) else socket.AF_INET
     try:
-        found = await asyncio.get_running_loop().getaddrinfo(host, 0, family=family) if host else []
+        resolved = await asyncio.get_running_loop().getaddrinfo(host, 0, family=family) if host else []
     except OSError:
         return ""
     # IPv4 first: earlier releases gossip in no other family, unless they advertise an IPv6 address.
-    for *_, where in sorted(found, key=lambda one: one[0]):
-        ip = ip_address(where[0])
+    for *_, socket_address in sorted(resolved, key=lambda entry: entry[0]):
+        ip = ip_address(socket_address[0])
         # Debian resolves a machine's own name to 127.0.1.1, which is not what peers get for it.
         is_local = (ip.is_loopback or ip.is_link_local) and host != str(ip)
         if not ip.is_unspecified and not is_local:

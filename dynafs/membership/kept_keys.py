@@ -1,4 +1,6 @@
-"""Kept keys: wrapped store keys that a node's ring state no longer has, and that nothing shows to be ended.
+"""Keeps encryption keys that would otherwise be lost when a node replaces its ring state.
+
+Store keys encrypt the data keys of SSE-S3 objects. The ring state holds them in sets, each wrapped by a master key.
 
 Problem: the store keys exist only in the ring state, and nothing can make them again. A state that replaces another one
 may come from a cluster that never had them.
@@ -36,14 +38,21 @@ class KeptKeys:
         self.sets = decode_kept_keys(store.fact(KEPT_KEYS_FACT))
 
     async def keep(self, sets: Iterable[KeySet], successor: RingState) -> None:
-        """Return when the state that holds these sets may be replaced by another one. Raises StoreError."""
+        """Make key sets durable before the ring state that holds them is replaced by `successor`.
+
+        A set is left out, or dropped if it was kept before, only if the successor or one of its ancestors lists it. The
+        successor then has it, or a rotation or an operator has ended it.
+
+        Raises StoreError.
+        """
         accounted = key_sets_seen(successor)
-        kept = tuple(one for one in dict.fromkeys((*self.sets, *sets)) if one.mark not in accounted)
+        candidates = dict.fromkeys((*self.sets, *sets))  # in order, without duplicates
+        kept = tuple(key_set for key_set in candidates if key_set.mark not in accounted)
         if kept != self.sets:
             await self._store.put_fact(KEPT_KEYS_FACT, msgspec.msgpack.encode(kept))
             self.sets = kept
 
     def drop(self, sets: Collection[KeySet]) -> None:
-        """Drop sets whose keys are all in the current ring state."""
-        self.sets = tuple(one for one in self.sets if one not in sets)
+        """Drop kept sets. The caller must have unwrapped them, and found all their keys in the current ring state."""
+        self.sets = tuple(key_set for key_set in self.sets if key_set not in sets)
         put_fact_soon(self._store, KEPT_KEYS_FACT, msgspec.msgpack.encode(self.sets))

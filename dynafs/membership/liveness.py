@@ -1,4 +1,7 @@
-"""Liveness: a peer is up while it has a working connection."""
+"""Tells which nodes are up, which protocol (wire) version they speak, and which are nearest.
+
+A peer is up while it has a working connection. Gossip only adds hints on which nodes to try last.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 
@@ -24,14 +27,18 @@ class Liveness:
         wire_versions: Callable[[], Mapping[str, int]],
         links: Mapping[str, Link],
     ) -> None:
-        """is_peer_up: returns whether a peer has a connection for calls. wire_versions: returns {peer: the version of
-        its last connection}, another object after each change. links: {peer: the path to it}, kept up to date."""
+        """Create a view of a node's connections.
+
+        is_peer_up: returns whether a peer has a connection for calls.
+        wire_versions: returns {peer: the version of its last connection}, as a new object after each change.
+        links: {peer: measurements of the network path to it}, which the caller keeps up to date.
+        """
         self.me = me
         self._links = links
         self._register = register
         self._is_peer_up = is_peer_up
         self._wire_versions = wire_versions
-        #: the oldest version, and the ring and the versions that it is from
+        #: caches `oldest_wire_version`, with the ring view and the versions that it was computed from
         self._oldest: tuple[int, RingView | None, Mapping[str, int]] = (0, None, {})
         self._avoided: frozenset[str] = frozenset()
         #: the nodes that have announced that they are going out of service
@@ -58,10 +65,11 @@ class Liveness:
         """The lowest wire version of the ring's nodes; 0 while one has not been connected since this node started."""
         view = self._register.view
         versions = self._wire_versions()
-        if self._oldest[1] is not view or self._oldest[2] is not versions:
+        oldest, cached_view, cached_versions = self._oldest
+        if cached_view is not view or cached_versions is not versions:
             oldest = min(map(self.wire_version, view.required))
             self._oldest = oldest, view, versions
-        return self._oldest[0]
+        return oldest
 
     def link(self, node: str) -> Link:
         """Return the path to a node. That to this node or an unknown one is fast, and has no round trip."""
@@ -74,12 +82,22 @@ class Liveness:
         return {node for node, trip_s in trips_s.items() if trip_s > far_s and self.link(node).is_distant}
 
     def nearest_first(self, nodes: Sequence[str]) -> list[str]:
-        """Return the nodes in read order: this one, then live nodes, then nodes that are down. Among live nodes, those
-        of this node's zone come first, far ones late and avoided ones last. Ties keep the given order."""
+        """Return the nodes in read order: this one, then live nodes, then nodes that are down.
+
+        Among live nodes, those in this node's zone come first, far ones late and avoided ones last. Ties keep the given
+        order.
+        """
         zones = self._register.view.zones
         avoided = self._avoided
         far = self.far_among(nodes)
         zone = zones.get(self.me)
         return sorted(
-            nodes, key=lambda n: (n != self.me, not self.is_up(n), n in avoided, n in far, zones.get(n) != zone)
+            nodes,
+            key=lambda node: (
+                node != self.me,
+                not self.is_up(node),
+                node in avoided,
+                node in far,
+                zones.get(node) != zone,
+            ),
         )

@@ -1,4 +1,7 @@
-"""Decides whether acknowledged writes may have gone with a disk, and keeps the file `lost-writes` while that is open.
+"""Decides whether acknowledged writes may have been lost with a disk, and keeps the alarm file `lost-writes` if so.
+
+A node that has lost its disk copies its records back from the other owners, which is a *refill*. Peers that lack
+records at the same time are its *companions*. A *position* is a point in the commit history of a disk.
 
 Problem: a refill trusts the other owners. If they have met the same slip, such as a missing mount, it ends without the
 records. The cluster then looks healthy, and garbage collection removes the chunks that the real disks still list.
@@ -47,7 +50,10 @@ class LostWrites:
     def __init__(
         self, cluster: Cluster, disk: DiskHistory, file: LossFile, clock: Clock, stored_max: Callable[[], int]
     ) -> None:
-        """stored_max: returns the greatest hybrid time in the records that were stored since the start."""
+        """Read the alarm file, and subscribe to losses of the disk.
+
+        stored_max: returns the greatest hybrid time in the records that were stored since the start.
+        """
         self._cluster = cluster
         self._disk = disk
         self._file = file
@@ -56,6 +62,7 @@ class LostWrites:
         self._old_until = hybrid_time(clock.wall_ms())
         #: {peer: what it has last reported}
         self._peers: dict[str, Refilling] = {}
+        #: the real disk as the alarm file describes it, if it does
         self._in_file = decode_predecessor(file.read())
         #: Whether the disk had no writes of its own at the start. One whose loss only peers can see may have served.
         self._began_unused = disk.is_blank or disk.progress.doubt is Doubt.BEHIND
@@ -69,7 +76,7 @@ class LostWrites:
 
     @property
     def is_open(self) -> bool:
-        """Whether this node's records must not be taken for all that there are."""
+        """Whether writes may be missing, so that this node's records must not be taken as complete."""
         return self.is_noted or bool(self._file.unchecked_indexes())
 
     @property
@@ -98,9 +105,11 @@ class LostWrites:
 
     @property
     def _has_own_writes(self) -> bool:
+        """Whether clients may have written to this disk, in addition to what the refill has copied."""
         return not self._began_unused or self._stored_max() > self._old_until
 
     def _on_loss(self) -> None:
+        """Add what is already known to the evidence on a new loss. A node without peers judges it at once."""
         disk = self._disk
         disk.loss.has_records &= disk.loss_reason == Doubt.CHUNKS_BEHIND.value
         disk.loss.is_index_behind |= disk.progress.doubt is Doubt.BEHIND
@@ -132,36 +141,45 @@ class LostWrites:
             loss.witnesses.append(peer)
 
     def _note_missing(self, position: Position) -> None:
+        """Record a position that this disk lacks. Only the latest one of each run of the node is kept."""
         latest = dict(self._disk.loss.missing)
         latest[position.run] = max(position.commits, latest.get(position.run, 0))
         self._disk.loss.missing = list(latest.items())
 
     def _recognize(self, predecessor: Predecessor | None) -> None:
+        """Mark the loss as undone if this is the real disk that a stand-in has described."""
         if predecessor is not None and self._is_this_disk(predecessor):
             self._disk.loss.is_undone = True
             self._disk.loss.is_outdated |= predecessor.is_outdated
 
     def _is_this_disk(self, predecessor: Predecessor) -> bool:
-        return all(self._disk.progress.has_reached(Position(*one)) for one in predecessor.positions)
+        return all(self._disk.progress.has_reached(Position(*position)) for position in predecessor.positions)
 
     def judge(self) -> None:
-        """Create or remove the file. Call this when all peers have been heard, and before the disk counts as complete.
-        Raises StoreError."""
+        """Create or remove the alarm file. Raises StoreError.
+
+        Call this when all peers have been heard, and before the disk counts as complete.
+
+        Removing the file lets garbage collection resume. That happens only if this disk has reached all positions that
+        the file lists as missing, and none of the node's partitions may have lost writes.
+        """
         self._old_until = min(self._old_until, self._stored_max())
-        own = (owners for owners in self._cluster.view.reading_ring.owners if self._cluster.me in owners)
-        is_ended = self._in_file is not None and self._is_this_disk(self._in_file)
-        if not any(map(self._may_have_lost_writes, set(map(frozenset, own)))):
-            if is_ended:
+        ring = self._cluster.view.reading_ring
+        owner_sets = {frozenset(owners) for owners in ring.owners if self._cluster.me in owners}
+        is_real_disk_back = self._in_file is not None and self._is_this_disk(self._in_file)
+        if not any(map(self._may_have_lost_writes, owner_sets)):
+            if is_real_disk_back:
                 self._file.remove()
                 self._in_file = None
         elif not self._file.path():
             self._is_due = True
             self.update_file()
-        elif is_ended:
+        elif is_real_disk_back:
             # What is missing now are the writes to the stand-in.
             self._write(None)
 
     def _may_have_lost_writes(self, owners: frozenset[str]) -> bool:
+        """Return whether the partitions with these owners may have lost writes, by the rule of this module."""
         loss = self._disk.loss
         if loss.has_records:
             return False

@@ -1,4 +1,7 @@
-"""Keeps a node's address and location in the ring, where peers find them even if it or their seeds are gone."""
+"""Keeps a node's address and location (machine and disk) up to date in the ring.
+
+Every member stores the ring, so peers find them there even if this node or their seed nodes are gone.
+"""
 
 import asyncio
 from contextlib import suppress
@@ -17,7 +20,10 @@ class OwnAddress:
     """Proposes this node's address or location whenever the ring has another one."""
 
     def __init__(self, me: str, address: str, consensus: RingConsensus, location: Location) -> None:
-        """address: empty to leave that of the ring."""
+        """Start checking the ring in the background.
+
+        address: this node's HOST:PORT; empty to keep the one in the ring.
+        """
         self._location = location
         self._me = me
         self._address = address
@@ -26,18 +32,24 @@ class OwnAddress:
 
     async def _run(self) -> None:
         while True:
-            if (state := self._corrected(self._consensus.state)) is not None:
+            state = self._corrected(self._consensus.state)
+            if state is not None:
                 with suppress(DynafsError):  # no majority yet, or another proposal won
                     await self._consensus.propose(state)
             await asyncio.sleep(INTERVAL_S)
 
     def _corrected(self, state: RingState) -> RingState | None:
+        """Return the next ring state with the right address, or else the right location; None if none is due."""
         members = state.ring.members
-        is_outdated = any(one.node == self._me and one.address != self._address for one in members)
-        if state.step is not Step.STABLE or not is_outdated or not self._address:
-            return relocated(state, {self._me: self._location}) if self._me in state.ring.zones else None
-        members = tuple(replace(one, address=self._address) if one.node == self._me else one for one in members)
-        return replace(state.renewed(), ring=replace(state.ring, members=members))
+        is_outdated = any(member.node == self._me and member.address != self._address for member in members)
+        if self._address and is_outdated and state.step is Step.STABLE:
+            members = tuple(
+                replace(member, address=self._address) if member.node == self._me else member for member in members
+            )
+            return replace(state.renewed(), ring=replace(state.ring, members=members))
+        if self._me in state.ring.zones:
+            return relocated(state, {self._me: self._location})
+        return None
 
     async def close(self) -> None:
         """Stop proposing."""

@@ -1,4 +1,4 @@
-"""How long a request waits for the last node, if it can do without that node at some cost.
+"""Decides how long a request waits for the slowest node, if it can do without that node at some cost.
 
 Problem: a node that freezes counts as up for seconds, and one that hangs on its disk forever. But a fixed short wait
 would give up on healthy nodes that are distant, behind a slow link, or as busy as all others.
@@ -67,8 +67,9 @@ class Patience:
         asked_s = self._loop.time()
         await wait_for_enough(calls.values(), can_go_on or (lambda: len(pending()) <= 1))
         usual_s = max(self._limits.late_s, LATE_FACTOR * (self._loop.time() - asked_s))
-        is_known = all(node in self.overdue for node in pending())
-        due_s = max(asked_s + max(cost_s, 0.0 if is_known else usual_s), self._loop.time())
+        are_all_overdue = all(node in self.overdue for node in pending())
+        allowed_s = max(cost_s, 0.0 if are_all_overdue else usual_s)
+        due_s = max(asked_s + allowed_s, self._loop.time())
         while nodes := pending():
             await asyncio.wait([calls[node] for node in nodes], timeout=due_s - self._loop.time())
             if not self.is_explained(pending(), asked_s, due_s):
@@ -79,7 +80,7 @@ class Patience:
         return pending()
 
     async def poll(self, calls: Mapping[str, Awaitable[T]], cost_s: float = 0.0) -> Poll[T]:
-        """Return the replies and failures of {node: call}, without a node that is late. cost_s: see `wait`."""
+        """Wait for {node: call} as `wait` does, and return the replies and failures of the nodes that are not late."""
         begun = {node: asyncio.ensure_future(call) for node, call in calls.items()}
         late = await self.wait(begun, cost_s)
         return await poll({node: call for node, call in begun.items() if node not in late})
@@ -95,6 +96,7 @@ class Patience:
         return any(self._loop.time() < self._expected_s(node, asked_s) for node in nodes)
 
     def _expected_s(self, node: str, asked_s: float) -> float:
+        """Return the loop time until which the link to a node can explain that its reply has not arrived."""
         link = self._membership.link(node)
         # A round trip that has grown for this peer alone is a symptom, and no excuse.
         common_s = median_low(list(self._round_trips_s().values()) or [0.0])

@@ -1,4 +1,9 @@
-"""What the clocks of the other members say about this node's, and about one another."""
+"""Compares this node's wall clock with those of the other members.
+
+A node cannot tell alone whether its clock is wrong, and a wrong clock makes data expire early. So it asks the members,
+and goes by their median or their majority. They can confirm a forward jump that this node doubts (`clock_jumps`). They
+also share *early dates*: the ranges of timestamps that were issued while a clock was behind (`last_run`).
+"""
 
 import math
 from statistics import median_high, median_low
@@ -33,9 +38,13 @@ class PeerClocks:
         self._skew_ms = max_clock_skew_ms
         self.me = cluster.me
         self.last_run = last_run
-        #: monotonic seconds at which the members were asked by `is_behind` and by `steady_ms`
-        self._compared_s = self._asked_s = -math.inf
-        self._is_behind = self._has_majority = False
+        #: monotonic time at which `is_behind` last heard a majority
+        self._compared_s = -math.inf
+        #: monotonic time at which `steady_ms` last asked the members
+        self._asked_s = -math.inf
+        #: the results of the last comparison by `is_behind`
+        self._is_behind = False
+        self._has_majority = False
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handler that returns this node's clock."""
@@ -51,25 +60,30 @@ class PeerClocks:
         self.last_run.note(self._clock.wall_ms() if self._cluster.view.only_node == self.me else 0)
 
     async def learn_early_dates(self) -> None:
-        """Ask the members which dates were too early: this node may have been away, or has a new disk. Raises
-        ReadQuorumLost without a majority."""
+        """Ask the members which dates were too early, since this node may have been away or have a new disk.
+
+        Raises ReadQuorumLost without a majority.
+        """
         cluster = self._cluster
         nodes = sorted({self.me, *cluster.required})
         calls = {node: cluster.call(node, ReadClock()) for node in nodes if node == self.me or cluster.is_up(node)}
         majority = len(nodes) // 2 + 1
         await wait_for_enough(calls.values(), lambda: sum(map(has_replied, calls.values())) >= majority, MEDIAN_WAIT_S)
         replies = {node: call.result().message for node, call in calls.items() if has_replied(call)}
-        self.last_run.learn(one for reply in replies.values() for one in reply.early)
+        self.last_run.learn(dates for reply in replies.values() for dates in reply.early)
         if len(replies) < majority:
             raise ReadQuorumLost(majority, list(replies), {node: "silent" for node in nodes if node not in replies})
         self.last_run.rise(median_low(reply.wall_ms for reply in replies.values()))
 
     async def median_ms(self) -> int:
-        """Return the median clock of the members that answer. Unlike this node's own, it is comparable with the numbers
-        of versions even if one clock is wrong."""
+        """Return the median clock of the members that answer.
+
+        Unlike this node's own clock, it is comparable with the timestamps of versions even if one clock is wrong.
+        """
         return median_high(await self._read_clocks())
 
     async def _read_clocks(self) -> list[int]:
+        """Return the wall clocks of this node and of enough live members to determine their median."""
         cluster = self._cluster
         own_ms = self._clock.wall_ms()
         calls = [cluster.call(node, ReadClock()) for node in cluster.others if cluster.is_up(node)]
@@ -81,7 +95,9 @@ class PeerClocks:
 
         await wait_for_enough(calls, lambda: len(clocks_ms()) >= majority)
         # The median of all lies among the clocks of any majority. These cannot be told apart within a round trip.
-        if max(clocks_ms()) - min(clocks_ms()) > AGREED_MS + 1000 * (cluster.loop.time() - began_s):
+        spread_ms = max(clocks_ms()) - min(clocks_ms())
+        waited_ms = 1000 * (cluster.loop.time() - began_s)
+        if spread_ms > AGREED_MS + waited_ms:
             await wait_for_enough(calls, lambda: True, MEDIAN_WAIT_S)
         return clocks_ms()
 
@@ -107,8 +123,10 @@ class PeerClocks:
         check_skew(hybrid_time(reply.wall_ms), self._clock.wall_ms(), self._skew_ms)
 
     async def steady_ms(self) -> int:
-        """Return the time by which things expire: this node's clock without a jump that is in doubt. The doubt ends if
-        most other members have none and show the same time."""
+        """Return the time by which data expires: this node's clock, less any jump that is in doubt.
+
+        The doubt ends if most other members doubt no jump of their own and show the same time.
+        """
         if self._jumps.doubted_ms() and self._clock.monotonic_s() - self._asked_s > REUSED_S:
             self._asked_s = self._clock.monotonic_s()
             if await self._is_confirmed():
@@ -116,13 +134,14 @@ class PeerClocks:
         return self._jumps.steady_ms()
 
     async def _is_confirmed(self) -> bool:
+        """Return whether most other members trust their own clocks, and agree with this node's."""
         cluster = self._cluster
         calls = [cluster.call(node, ReadClock()) for node in cluster.required if cluster.is_up(node)]
 
         def is_confirmed() -> bool:
             replies = (call.result().message for call in calls if has_replied(call))
             now_ms = self._clock.wall_ms()
-            agreeing = [one for one in replies if one.is_steady and abs(one.wall_ms - now_ms) <= self._skew_ms]
+            agreeing = [reply for reply in replies if reply.is_steady and abs(reply.wall_ms - now_ms) <= self._skew_ms]
             return 2 * len(agreeing) > len(cluster.required)
 
         await wait_for_enough(calls, is_confirmed)

@@ -1,4 +1,8 @@
-"""Keys of peers: which key each node presents, and whether the ring accepts it."""
+"""Checks the identity key that each peer presents, and restricts what nodes outside the ring may request.
+
+The ring state pins a key to each member's name. Once a node has been expelled, the cluster is *closed*: that node still
+knows the cluster secret, so new nodes also need an operator's approval.
+"""
 
 import asyncio
 from collections.abc import Awaitable
@@ -16,7 +20,7 @@ from dynafs.wire.messages.ring import AddStoreKey, AskIntroduction, AskStatus, S
 
 log = get_logger()
 
-#: Nodes remembered, of those that were accepted and of those that were not.
+#: The most nodes that are remembered as accepted, and the most as refused.
 NODES_MAX = 4096
 #: Requests of nodes that wait for an operator's approval, once a node was expelled.
 UNAPPROVED_REQUESTS = (AskIntroduction, AskStatus)
@@ -41,7 +45,7 @@ class PeerKeys:
         self.with_secret: set[str] = set()
 
     def on_learned(self, before: RingState, state: RingState) -> None:
-        """Judge by a new ring state."""
+        """Switch to a new ring state, and drop the provisional key of each node whose pinned key has changed."""
         old = before.keys.pinned
         new = state.keys.pinned
         self.provisional = {node: key for node, key in self.provisional.items() if old.get(node) == new.get(node)}
@@ -55,30 +59,36 @@ class PeerKeys:
         return self._state.keys.problem(node, key, is_member=node in self._state.nodes)
 
     def judge(self, node: str, key: bytes, has_secret: bool) -> str:  # noqa: FBT001  a Judge of peers.credentials
-        """Return `problem`, and remember the key. A refusal is logged."""
+        """Return why a peer's key is refused, empty if it is accepted. Remember the verdict, and log a new refusal.
+
+        has_secret: whether the peer has proved the present cluster secret.
+        """
         problem = self.problem(node, key)
         if has_secret and len(self.with_secret) < NODES_MAX:
             self.with_secret.add(node)
-        found, other = (self.refused, self.accepted) if problem else (self.accepted, self.refused)
-        other.pop(node, None)
+        same_verdict = self.refused if problem else self.accepted
+        opposite_verdict = self.accepted if problem else self.refused
+        opposite_verdict.pop(node, None)
         self.refused_at_s.pop(node, None)
-        if problem and found.get(node) != key:
+        if problem and same_verdict.get(node) != key:
             log.warning("peer.key_refused", peer=node, key=fingerprint(key), reason=problem)
-        if node in found or len(found) < NODES_MAX:
-            found[node] = key
+        if node in same_verdict or len(same_verdict) < NODES_MAX:
+            same_verdict[node] = key
             if problem:
                 self.refused_at_s[node] = asyncio.get_running_loop().time()
         return problem
 
     def shown_to(self, node: str, state: RingState) -> RingState:
-        """Return the ring state for a node: without what keeps expelled nodes out of gossip, unless it is approved."""
+        """Return the ring state to send to a node. Only approved nodes get the salt that admits them to gossip."""
         if state.keys.is_approved(node):
             return state
         return replace(state, keys=replace(state.keys, gossip_salt=b""))
 
     def guard(self, handle: RequestHandler) -> RequestHandler:
-        """Return a handler that carries out orders of members only. Once a node was expelled, it serves others nothing
-        but what they need to become members."""
+        """Wrap a request handler so that it raises NotApproved for requests that the peer may not send.
+
+        Only members may send ORDERS. In a closed cluster, unapproved nodes get only what they need to become members.
+        """
 
         def guarded(
             peer: str, request: Request, body: bytes | bytearray

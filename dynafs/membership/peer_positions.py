@@ -1,4 +1,9 @@
-"""What a node remembers of how far the disks of its peers have got; see `rollback_watch`."""
+"""Remembers how far the disk of each peer has got, so that the peer can find out if its disk is rolled back.
+
+A *position* is the id of one run of a node and the number of commits in that run. Peers report theirs
+(`rollback_watch`), and the reply tells them which one this node remembers. A report also has the *generation* that
+identifies the peer's disk (`disk_history`), and its *predecessor*: a lost disk that it stands in for (`lost_writes`).
+"""
 
 import asyncio
 from contextlib import suppress
@@ -49,10 +54,19 @@ class PeerPositions:
     def note(
         self, peer: str, position: Position, replaces: tuple[str, int] | None = None
     ) -> "asyncio.Future[None] | None":
-        """Remember a position; return its write, if it is new. A position from another run stays until the peer names
-        it in `replaces`, because it may be the only evidence of a rollback."""
+        """Remember a peer's position. Return the pending write to the store, or None if none was started.
+
+        replaces: the remembered position that the peer allows this one to overwrite. A position from another run stays
+            until the peer names it here, because it may be the only evidence of a rollback.
+        """
         known = self.of(peer)
-        if known is not None and not (known < position if known.run == position.run else known == replaces):
+        if known is None:
+            is_newer = True
+        elif known.run == position.run:
+            is_newer = known < position
+        else:
+            is_newer = known == replaces
+        if not is_newer:
             return self._keep(peer) if peer in self._unstored else None
         self._received[peer] = position
         return self._keep(peer)
@@ -70,6 +84,7 @@ class PeerPositions:
                 self._disk.note_refilled_peer(peer, generation)
 
     def _keep(self, peer: str) -> "asyncio.Future[None] | None":
+        """Start to store a peer's latest position. Return that write, or None if the store has failed."""
         self._unstored.discard(peer)
         if self._store.progress.failure:
             return None
@@ -85,7 +100,10 @@ class PeerPositions:
         self._witnessed.add(peer)
         data = b"" if predecessor is None else msgspec.json.encode(predecessor)
         with suppress(StoreError):  # every report repeats it
-            if not self._store.progress.failure and (self._store.fact(PREDECESSOR_FACT + peer) or b"") != data:
+            if self._store.progress.failure:
+                return
+            stored = self._store.fact(PREDECESSOR_FACT + peer) or b""
+            if stored != data:
                 put_fact_soon(self._store, PREDECESSOR_FACT + peer, data)
 
     def _predecessor_of(self, peer: str) -> Predecessor | None:
@@ -94,6 +112,7 @@ class PeerPositions:
         return None
 
     async def _serve(self, peer: str, request: ReportPosition) -> Answer[KnownPosition]:
+        """Record a peer's report. Reply with what this node remembers of that disk, and with the state of its own."""
         self.note_generation(peer, request.generation)
         self._lost_writes.note_peer(peer, request.refilling)
         if request.position is not None:

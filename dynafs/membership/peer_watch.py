@@ -20,7 +20,12 @@ class PeerWatch:
         on_down: Callable[[str], None],
         note_missed: Callable[[list[str]], None] = lambda _: None,
     ) -> None:
-        """note_missed: called after each check with the peers that are not up."""
+        """Set the callbacks.
+
+        on_up: each is called once after a check in which any peer has come up.
+        on_down: called with each peer that has gone down.
+        note_missed: called after each check with the peers that are not up.
+        """
         self._cluster = cluster
         self._on_up = on_up
         self._on_down = on_down
@@ -32,7 +37,8 @@ class PeerWatch:
         self._task = supervised("watch for peers", self._watch)
 
     async def _watch(self) -> None:
-        known = frozenset[str]()
+        """Compare the live peers with those of the previous check, and run the callbacks, until cancelled."""
+        previously_up = frozenset[str]()
         while True:
             await asyncio.sleep(CHECK_INTERVAL_S)
             others = self._cluster.others
@@ -41,13 +47,13 @@ class PeerWatch:
             links = {node: self._cluster.membership.link(node) for node in up}
             for slowdowns in self._cluster.slowdowns.values():
                 slowdowns.check(links)
-            for node in sorted(known - up):
+            for node in sorted(previously_up - up):
                 self._on_down(node)
-            if up - known:
+            if up - previously_up:
                 for callback in self._on_up:
                     with reporting("watch for peers"):
                         callback()
-            known = up
+            previously_up = up
 
     async def close(self) -> None:
         """Stop watching."""

@@ -10,7 +10,7 @@ T = TypeVar("T")
 
 
 class Poll(NamedTuple, Generic[T]):
-    """Every node that was asked is in one of the two, in the order of the calls."""
+    """The replies and the failures by node, in the order of the calls. Each node is in exactly one of the two."""
 
     replies: dict[str, T]
     failures: dict[str, DynafsError]
@@ -22,16 +22,19 @@ class Poll(NamedTuple, Generic[T]):
 
 
 async def poll(calls: Mapping[str, Awaitable[T]], *, tolerates_bugs: bool = False) -> Poll[T]:
-    """Wait for {node: call}. Raises any error but a DynafsError, once all calls have ended. tolerates_bugs: count it
-    as that node's "internal_error" instead."""
-    found = Poll[T]({}, {})
-    for node, result in zip(calls, await asyncio.gather(*calls.values(), return_exceptions=True), strict=True):
+    """Wait for all of {node: call}. An error other than a DynafsError is raised once all calls have ended.
+
+    tolerates_bugs: count such an error as that node's "internal_error" instead.
+    """
+    outcome = Poll[T]({}, {})
+    results = await asyncio.gather(*calls.values(), return_exceptions=True)
+    for node, result in zip(calls, results, strict=True):
         if not isinstance(result, BaseException):
-            found.replies[node] = result
+            outcome.replies[node] = result
         elif isinstance(result, DynafsError):
-            found.failures[node] = result
+            outcome.failures[node] = result
         elif tolerates_bugs:
-            found.failures[node] = DynafsError(repr(result))
+            outcome.failures[node] = DynafsError(repr(result))
         else:
             raise result
-    return found
+    return outcome

@@ -1,4 +1,7 @@
-"""Reports: what a node tells about itself when another one asks, usually for an operator."""
+"""Collects reports from nodes, and resolves the name by which an operator selects those nodes.
+
+A report is any structure in which a node describes itself. It travels as MessagePack in the body of a reply.
+"""
 
 from collections.abc import Iterable
 from typing import TypeVar
@@ -30,14 +33,14 @@ async def ask_reports(
     cluster: Cluster, nodes: Iterable[str], request: Question[Report], kind: type[T], *, tolerates_bugs: bool = False
 ) -> Poll[T]:
     """Ask these nodes at once; see `poll`. A report that cannot be decoded counts as a failure of its node."""
-    asked = await cluster.ask_all(nodes, request, tolerates_bugs=tolerates_bugs)
-    found = Poll[T]({}, asked.failures)
-    for node, answer in asked.replies.items():
+    answers = await cluster.ask_all(nodes, request, tolerates_bugs=tolerates_bugs)
+    reports = Poll[T]({}, answers.failures)
+    for node, answer in answers.replies.items():
         try:
-            found.replies[node] = decode_report(answer.body, kind)
+            reports.replies[node] = decode_report(answer.body, kind)
         except RemoteProtocolError as error:
-            found.failures[node] = error
-    return found
+            reports.failures[node] = error
+    return reports
 
 
 def all_nodes(cluster: Cluster) -> list[str]:
@@ -46,7 +49,7 @@ def all_nodes(cluster: Cluster) -> list[str]:
 
 
 def nodes_named(cluster: Cluster, name: str) -> list[str]:
-    """Return a node or those of a machine, `all_nodes` if the name is empty. Raises NotFound."""
+    """Return the node with this name, the nodes of the machine with this name, or all for "". Raises NotFound."""
     if not name:
         return all_nodes(cluster)
     if name in cluster.view.machines:

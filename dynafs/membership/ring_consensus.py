@@ -1,6 +1,11 @@
-"""Consensus on the ring: proposes the next state to the members, and fetches decided states from them.
+"""Proposes the next ring state to the members, and fetches decided states from them.
 
-The algorithm is single-decree Paxos for each version, in `ring.paxos`; this module sends its messages.
+The ring state says who the members are and where data is placed. Each version of it is decided by single-decree Paxos.
+The algorithm is in `ring.paxos`; this module is the proposer, and `ring_register` the acceptor.
+
+A node's state is *reliable* unless it may have lost a newer one with a disk. A node that lost its disk has also
+forgotten its votes, so it *abstains* on the next version, except in *unanimous* ballots, which need every voter. A
+*recovery* is a state by which the survivors give up a lost majority; they decide it unanimously.
 """
 
 import asyncio
@@ -71,17 +76,21 @@ class RingConsensus:
         await self.tell(everyone)
 
     async def recover(self, nodes: Sequence[str]) -> None:
-        """After a lost disk, fetch the ring state from enough members to include every decided one. Does nothing on a
-        node with its first disk. Raises RingBehind when too few members reply, StoreError."""
+        """After a lost disk, fetch the ring state from enough members to be sure of the latest decided one.
+
+        This does nothing on a node with its first disk.
+
+        Raises RingBehind if too few members reply or a vote was still open, and StoreError.
+        """
         register = self._register
         if not register.must_recover:
             return
         replies = await self._fetch_states(nodes)
         others = [node for node in register.state.voters if node != self._me]
-        witnesses = sum(node in replies and replies[node].is_reliable for node in others)
-        is_enough = 2 * witnesses > len(others) or all(node in replies for node in others)
+        reliable_count = sum(node in replies and replies[node].is_reliable for node in others)
+        is_enough = 2 * reliable_count > len(others) or all(node in replies for node in others)
         # Of two members, the other one is in every majority: a later proposal finds what it has accepted.
-        is_pending = len(others) > 1 and any(one.is_pending for one in replies.values())
+        is_pending = len(others) > 1 and any(reply.is_pending for reply in replies.values())
         if is_enough and is_pending:
             # Its proposer may have been the lost disk. Any new proposal completes the open vote.
             with suppress(RingChanged, RingUndecided):
@@ -93,14 +102,19 @@ class RingConsensus:
     async def catch_up(self, nodes: Sequence[str]) -> int:
         """Fetch the ring states of nodes and adopt the newest; return how many nodes replied."""
         replies = await self._fetch_states(nodes)
-        behind = [node for node, one in replies.items() if one.version < self.state.version and self._must_tell(one)]
+        behind = [
+            node for node, reply in replies.items() if reply.version < self.state.version and self._must_tell(reply)
+        ]
         if behind:
             await self.tell(behind)
         return len(replies)
 
     def _must_tell(self, reply: RingReply) -> bool:
-        """Return whether a node may never fetch this one's state. One with an empty disk can only ask the members in
-        its settings, which may all be gone. And nobody asks a node outside the ring."""
+        """Return whether the node that sent this reply might never fetch this node's state by itself.
+
+        A node with an empty disk can only ask the members in its settings, which may all be gone. And if this node is
+        outside the ring, nobody asks it.
+        """
         return not reply.is_reliable or self._me not in self.state.nodes
 
     async def tell(self, nodes: Sequence[str]) -> list[str]:
@@ -112,12 +126,14 @@ class RingConsensus:
         """Fetch the ring states of nodes and adopt the newest; return their replies."""
         replies: dict[str, RingReply] = {}
         has_fork = False
-        for node, answer in zip(nodes, await self._call_all(nodes, ReadRing(), b""), strict=True):
+        answers = await self._call_all(nodes, ReadRing(), b"")
+        for node, answer in zip(nodes, answers, strict=True):
             if isinstance(answer, Answer):
                 state = decode_ring_state(answer.body)
                 mine = self.state
                 await self._register.learn(state, node)
-                has_fork |= self.state.version > max(state.version, mine.version) or self.is_split
+                was_merged = self.state.version > max(state.version, mine.version)
+                has_fork |= was_merged or self.is_split
                 if answer.message.is_reliable:
                     self._register.note_accepted(node, state.version)
                 replies[node] = answer.message
@@ -133,39 +149,45 @@ class RingConsensus:
         Raises RingChanged when another state was decided instead. Raises RingUndecided when no majority replies; a
         later proposal by any node may still get this state decided.
         """
-        if (unmet := self._register.known_unmet) is None:
+        unmet = self._register.known_unmet
+        if unmet is None:
             asked_under = self.state
             unmet = await self._ask_unmet()
             if self.state is not asked_under:
                 raise RingChanged(self.state.version)
         before = self.state
-        seen = NO_BALLOT
-        is_offered = False
+        highest_ballot = NO_BALLOT
+        is_offered = False  # whether an attempt has won the promises for this node's own value
         proposer = f"{self._me} {self._clock.random_bytes(PROPOSER_SIZE_BYTES).hex()}"
         if not can_follow(state, before.version):
             raise RingChanged(before.version)
         state = following(before, state, unmet)
-        is_unanimous = is_recovery = starts_recovery(state, before.version)
+        is_recovery = starts_recovery(state, before.version)
+        is_unanimous = is_recovery
         voters = [node for node in state.voters if node in before.nodes] if is_recovery else before.voters
         value = encode_ring_state(state)
         others = [node for node in state.nodes if node != self._me]
         for attempt in range(ATTEMPTS_MAX):
-            ballot = next_ballot(proposer, max(seen, self._register.promised))
+            ballot = next_ballot(proposer, max(highest_ballot, self._register.promised))
             proposal = Proposal(before.version + 1, ballot, voters, value, is_unanimous)
-            if is_decided := await self._attempt(proposal, is_recovery=is_recovery):
+            is_decided = await self._attempt(proposal, is_recovery=is_recovery)
+            if is_decided:
                 await self._register.learn(decode_ring_state(proposal.value))
             is_offered |= proposal.is_promised and proposal.is_own
             # A voter that had accepted it, or a later attempt of this node, may have completed the vote.
-            has_won = is_offered and (proposal.value == value if is_decided else self.state == state)
+            is_own_chosen = proposal.value == value if is_decided else self.state == state
+            has_won = is_offered and is_own_chosen
             if is_decided or has_won:
                 await self._announce(others, proposal.value if is_decided else value)
             if has_won:
                 return
             if self.state.version > before.version:
                 raise RingChanged(self.state.version)
+            # A voter that abstains takes part in unanimous ballots, so every other attempt is one.
             is_unanimous = is_recovery or (proposal.has_abstention and not is_unanimous)
-            seen = max(seen, proposal.seen, proposal.ballot)
-            await asyncio.sleep(PAUSE_S_MAX * (attempt + 1) / ATTEMPTS_MAX * self._clock.random_bytes(1)[0] / 255)
+            highest_ballot = max(highest_ballot, proposal.seen, proposal.ballot)
+            longest_pause_s = PAUSE_S_MAX * (attempt + 1) / ATTEMPTS_MAX
+            await asyncio.sleep(longest_pause_s * self._clock.random_bytes(1)[0] / 255)
         raise RingUndecided(state.version, voters)
 
     async def _ask_unmet(self) -> tuple[str, ...]:
@@ -177,20 +199,20 @@ class RingConsensus:
         state = self.state
         others = [node for node in state.nodes if node != self._me]
         replies = await self._fetch_states(others)
-        if told := [one.unmet for one in replies.values() if one.unmet is not None]:
-            return tuple(node for node in others if all(node in unmet for unmet in told))
+        reported = [reply.unmet for reply in replies.values() if reply.unmet is not None]
+        if reported:
+            return tuple(node for node in others if all(node in unmet for unmet in reported))
         if (known := register.known_unmet) is not None:
             return known
         # With only replaced disks and earlier releases, nobody will ever be able to tell.
-        is_founded = register.has_lost_disk or any(one.is_reliable for one in replies.values())
+        is_founded = register.has_lost_disk or any(reply.is_reliable for reply in replies.values())
         if is_founded or len(replies) == len(others):
             return ()
         reason = "no member that replies has finished its first start; `dynafs status` shows what they wait for"
         raise RingUndecided(state.version + 1, state.voters, reason)
 
     async def amend(self, step: Callable[[RingState], RingState]) -> RingState:
-        """Apply `step` to the current state, propose the result and return it. Starts again from the new state when
-        another proposal wins.
+        """Apply `step` to the current state, propose the result and return it. Retry if another proposal wins.
 
         Raises what `step` raises, RingUndecided, and RingChanged after too many attempts.
         """
@@ -204,8 +226,7 @@ class RingConsensus:
         raise RingChanged(self.state.version)
 
     async def _attempt(self, proposal: Proposal, *, is_recovery: bool) -> bool:
-        """Run both phases of Paxos once; return whether a value was decided. It may be one that another node
-        proposed."""
+        """Run both phases of Paxos once. Return whether a value was decided, which may be another node's."""
         ballot = proposal.ballot
         prepare = PrepareRing(proposal.version, ballot.round, ballot.proposer, proposal.is_unanimous)
 
@@ -229,8 +250,10 @@ class RingConsensus:
     async def _collect_votes(
         self, proposal: Proposal, request: PrepareRing | AcceptRing, body: bytes, add: Callable[[str, Acceptor], bool]
     ) -> None:
-        """Pass votes to `add` as they arrive, until it returns True or all voters have replied. Sends the current state
-        to voters that are behind; adopts that of a voter that is ahead, which ends the vote."""
+        """Send a request to the voters, and pass their votes to `add` until it returns True or all have replied.
+
+        A voter that is behind is sent the current state. If one is ahead, its state is adopted, which ends the vote.
+        """
         calls = {node: asyncio.ensure_future(self._call(node, request, body)) for node in proposal.voters}
         while calls:
             await wait_for_enough(calls.values(), lambda: any(call.done() for call in calls.values()))
@@ -247,7 +270,9 @@ class RingConsensus:
             if vote.version < proposal.version:
                 # The voter can take part in the next attempt.
                 await self.tell([node])
-            elif add(node, Acceptor(vote.version, Ballot(*vote.promised), Ballot(*vote.accepted), bytes(answer.body))):
+                continue
+            acceptor = Acceptor(vote.version, Ballot(*vote.promised), Ballot(*vote.accepted), bytes(answer.body))
+            if add(node, acceptor):
                 return
 
     async def _announce(self, others: Sequence[str], state: bytes) -> None:

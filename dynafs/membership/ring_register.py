@@ -1,4 +1,8 @@
-"""The ring register: a node's current ring state and its vote on the next one, both durable.
+"""Stores a node's current ring state (members and data placement) and its Paxos vote on the next one.
+
+A node is *trusted* to serve if it is both reliable and admitted. It is *reliable* unless it may have lost a newer state
+with a disk. It is *admitted* unless a member with a newer ring has *shut it out*, or the ring has split in two. A
+*guess* is a cluster that was founded without a member (an *unmet* founder) that another founding has met.
 
 This module is the acceptor and does no network calls; `ring_consensus` is the proposer. A node stores each promise and
 each accepted value before it replies. It adopts a decided state from any node that has it, if that state descends from
@@ -66,7 +70,10 @@ class RingRegister:
     """The current ring state of one node, and the node's votes."""
 
     def __init__(self, me: str, founded: RingState, store: Store, clock: Clock, disk: DiskHistory) -> None:
-        """founded: the first state of the cluster, used until a later one is stored."""
+        """Load the state and the vote from the store.
+
+        founded: the first state of the cluster, used until a later one is stored.
+        """
         self._store = store
         self._clock = clock
         self._disk = disk
@@ -81,8 +88,8 @@ class RingRegister:
         self.kept_keys = KeptKeys(store)
         #: the state that a restart would find: the current one, unless the disk has rejected it
         self.stored = state
-        kept = store.fact(ACCEPTOR_FACT)
-        self._acceptor = Acceptor(1) if kept is None else decode_stored("vote", _decode_acceptor, kept)
+        vote = store.fact(ACCEPTOR_FACT)
+        self._acceptor = Acceptor(1) if vote is None else decode_stored("vote", _decode_acceptor, vote)
         self._acceptor = self._acceptor.on_learned(state.version)
         past = store.fact(HISTORY_FACT)
         #: earlier rings, oldest first
@@ -161,16 +168,20 @@ class RingRegister:
 
     @property
     def known_unmet(self) -> tuple[str, ...] | None:
-        """The founders that the cluster was founded without, less those that this node is or has met. The next decision
-        records them. Until then only a founder that serves from its first disk can tell, and others get None: after a
-        loss, a member may have met its predecessor."""
+        """The other founders that have been absent since the founding, or None if this node cannot tell.
+
+        The next decision records them in the ring state. Before the first one, only a founder that serves from its
+        first disk can tell: after a loss, a member may have met the earlier disk.
+        """
         state = self.state
         disk = self._disk
         is_unrecorded = not state.descent and state.epoch_max == 1
         if is_unrecorded and not (disk.is_first and self._me in state.nodes):
             return None
         founders = state.nodes if is_unrecorded else state.unmet
-        return tuple(one for one in founders if one != self._me and not (disk.is_first and disk.has_generation(one)))
+        return tuple(
+            node for node in founders if node != self._me and not (disk.is_first and disk.has_generation(node))
+        )
 
     @property
     def unmet(self) -> tuple[str, ...]:
@@ -195,8 +206,10 @@ class RingRegister:
             )
 
     def note_refusal(self, by: str, version: int, reason: str) -> None:
-        """Stop serving if a member with a newer ring refuses this node, until this node has that ring. A restart does
-        not end this: nodes that are shut out together could form a quorum of their own."""
+        """Stop serving if a member with a newer ring refuses this node, until this node has that ring.
+
+        A restart does not end this, because nodes that are shut out together could form a quorum of their own.
+        """
         if by in self.unmet and by in self.view.nodes:
             # It has a ring that this cluster knows nothing of, so the numbers say nothing.
             version = max(version, self.state.version + 1)
@@ -205,12 +218,16 @@ class RingRegister:
         self._shut_out(by, version, reason)
 
     def note_accepted(self, by: str, version: int) -> None:
-        """Serve again if the member that refused this node has a reliable ring that is older than the refusal: that
-        came from a guessed cluster, which is gone. A recovery is final."""
+        """Serve again if the member that refused this node now has a reliable ring older than the refusal.
+
+        The refusal then came from a guess, which is gone. A refusal that follows a recovery is final.
+        """
         refusal = self.refusal
         if refusal is None or refusal.by != by or version >= refusal.version:
             return
-        if refusal.version // VERSION_JUMP == self.state.version // VERSION_JUMP:
+        # Each recovery from a lost majority moves the version into the next block of VERSION_JUMP numbers.
+        follows_recovery = refusal.version // VERSION_JUMP != self.state.version // VERSION_JUMP
+        if not follows_recovery:
             self.refusal = None
             put_fact_soon(self._store, REFUSAL_FACT, msgspec.json.encode(KeyRefusal(by, 0, "")))
 
@@ -238,8 +255,10 @@ class RingRegister:
             raise RingBehind(f"{self.refusal.by} refuses this node: {self.refusal.reason}", version=self.state.version)
 
     def check_trusted(self) -> None:
-        """Raise RingBehind unless this node is admitted and its state reliable. Only a refusal, a split or the loss of
-        the disk can end that, so requests skip this check while `is_trusted` is set."""
+        """Raise RingBehind unless this node is admitted and its state is reliable.
+
+        Only a refusal, a split or the loss of the disk can end that, so requests skip this while `is_trusted` is set.
+        """
         self.check_admitted()
         self.check_reliable()
         self.is_trusted = True
@@ -249,8 +268,11 @@ class RingRegister:
             self.refusal = None
 
     async def abstain(self) -> None:
-        """End the recovery from a lost disk. The node's votes on the next version may be lost, so on that one it votes
-        in unanimous ballots only. Of two members, every ballot is unanimous."""
+        """End the recovery from a lost disk, and abstain on the next version.
+
+        The node's votes on that version may be lost, so it takes part in unanimous ballots only. With two members,
+        every ballot is unanimous.
+        """
         abstains_to = self.state.version + 1 if len(self.state.voters) > 2 else self.state.version
         await self._store.put_fact(SILENCE_FACT, str(abstains_to).encode())
         self._abstains_to = abstains_to
@@ -273,12 +295,15 @@ class RingRegister:
 
     @property
     def pending(self) -> RingState | None:
-        """The state that this node accepted for the next version; it may be decided already. None when there is
-        none."""
+        """The state that this node has accepted for the next version, if any. It may be decided already."""
         value = self._acceptor.value
         return decode_ring_state(value) if value and self._acceptor.version > self.state.version else None
 
     async def _vote(self, request: PrepareRing | AcceptRing, value: bytes) -> Answer[RingVote]:
+        """Answer a Paxos prepare or accept once the vote is durable. Raises RingBehind if this node may not vote.
+
+        value: the encoded state to accept; empty for a prepare.
+        """
         version = request.version
         ballot = Ballot(request.round, request.proposer)
         self.check_admitted()
@@ -315,8 +340,11 @@ class RingRegister:
         await self._change(lambda mine: self.forks.chosen(mine, node))
 
     def _set_apart(self, mine: RingState, theirs: RingState) -> RingState | None:
-        """Return a successor of the first state that a guess does not descend from. The first state is the same in all
-        foundings, so only this node knows that it stands for a cluster with data. One that waits to join has none."""
+        """If `theirs` is a guess, return a successor of the first state that forks from it; otherwise None.
+
+        The first state is the same in all foundings, so a guess would look like its descendant and be adopted. Only
+        this node knows that its first state stands for a cluster with data. A node that waits to join has no data.
+        """
         if mine.version > 1 or not self._has_served_before or self._me not in mine.nodes:
             return None
         mine = replace(mine, unmet=self.unmet)
@@ -342,6 +370,7 @@ class RingRegister:
             self._adopt(state)
 
     async def _keep(self, state: RingState) -> None:
+        """Make a state durable, after saving the encryption keys that would be lost with the one it overwrites."""
         history = extended(self.history, self.stored, state, self._clock.wall_ms())
         if history != self.history:
             await self._store.put_fact(HISTORY_FACT, msgspec.msgpack.encode(history))
@@ -354,6 +383,7 @@ class RingRegister:
         self.stored = state
 
     def _adopt(self, state: RingState) -> None:
+        """Make a state the current one in memory, and notify the observers."""
         before = self.state
         if state is before:
             return
@@ -366,7 +396,10 @@ class RingRegister:
 
 
 async def store_ring_state(store: Store, state: RingState) -> None:
-    """Make a ring state durable. Raises StoreError."""
+    """Make a ring state durable. Raises StoreError.
+
+    The directory format is raised first, so that a release which would misread the state refuses the directory.
+    """
     if state.is_upgrade_final:
         await store.progress.raise_format(RAISED_N_FORMAT)
     if state.ring.has_shared_disks or state.newest.has_shared_disks:

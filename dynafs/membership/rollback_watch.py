@@ -1,4 +1,7 @@
-"""Finds out whether this node's disk has gone back in time, and gives its peers the means to tell.
+"""Finds out whether this node's disk has gone back in time, by comparing it with what its peers remember.
+
+A *position* is a point in the history of a disk: the id of one run of the node, and the number of commits in that run.
+A *cold copy* is a data directory that was copied while its node was shut down.
 
 Problem: a directory restored from a snapshot looks intact, but lacks confirmed writes, promises and votes, and holds
 files that were deleted since.
@@ -60,8 +63,11 @@ class RollbackWatch:
         keep_old_data: Callable[[], Awaitable[None]],
         lost_writes: LostWrites,
     ) -> None:
-        """highest_time: returns a hybrid time above all stamps that this node can have accepted. keep_old_data: sets
-        the store aside."""
+        """Act on any sign of a rollback that the store found when it was opened.
+
+        highest_time: returns a hybrid time above all stamps that this node can have accepted.
+        keep_old_data: sets the store's data aside, so that it can be rescued.
+        """
         self._cluster = cluster
         self._store = store
         self._progress = store.progress
@@ -110,22 +116,24 @@ class RollbackWatch:
         disk.note_loss(reason, generation, self._highest_time() if self._cluster.others else None)
 
     async def wait_checked(self, peer: str) -> None:
-        """Return when the disk has been checked against a peer's memory; for a node outside the ring, against any
-        member's. The caller sets the time limit."""
+        """Wait until the disk has been checked against the position that a peer remembers.
+
+        If the peer is outside the ring, any member will do. The caller sets the time limit.
+        """
         checked = self._disk.checked_by
         while peer not in checked:
             others = self._cluster.others
             if peer not in others and (checked or not others):
                 return
             if peer in others and self._is_up(peer):
-                # Not only the end of the report: later requests pass from the check on, and must not overtake this one.
+                # Wake at the check, before the report ends: later requests pass then, and must not overtake this one.
                 passed = self._checks.setdefault(peer, self._cluster.loop.create_future())
                 await asyncio.wait([self._start_report(peer), passed], return_when=asyncio.FIRST_COMPLETED)
             if peer not in checked:
                 await asyncio.sleep(RETRY_S)
 
     def _is_up(self, peer: str) -> bool:
-        # Also one that is out: its requests wait for the check, and it needs this node's vote to return.
+        # A member that is out counts too: its requests wait for the check, and it needs this node's vote to return.
         return self._cluster.membership.is_up(peer)
 
     async def _watch(self) -> None:
@@ -138,6 +146,7 @@ class RollbackWatch:
             await asyncio.sleep(BUSY_S)
 
     async def _report_changes(self) -> None:
+        """Run one round: store pending findings, take a new position if needed, and report to the next few peers."""
         self._progress.check_in_place()
         self._lost_writes.update_file()
         await self._disk.keep_loss()
@@ -149,10 +158,12 @@ class RollbackWatch:
             self._announce()
             # Also while idle: the index may have flushed or compacted since.
             await self._progress.sync()
-        for node in [one for one in self._due if self._is_up(one) and one not in self._reports][:REPORTS_MAX]:
+        ready = [node for node in self._due if self._is_up(node) and node not in self._reports]
+        for node in ready[:REPORTS_MAX]:
             self._start_report(node)
 
     def _clear_doubt(self) -> None:
+        """Trust a copied directory once all peers that must be heard have been asked, and none knows a later state."""
         if self._disk.is_unchecked_copy and self._disk.checked_by.issuperset(self._cluster.witnesses):
             self._progress.clear_doubt()
 
@@ -161,15 +172,18 @@ class RollbackWatch:
         return self._progress.has_changed or self._has_advance_failed or self._store.index_state() == "failing"
 
     async def _advance(self) -> None:
-        """Commit a small write. Its position also covers the chunks and references before it, and no earlier snapshot
-        contains it."""
+        """Commit a small write, and take its position as the one to report.
+
+        That position also covers the chunks and references before it, and no earlier snapshot contains it.
+        """
         self._progress.has_changed = False
-        self._has_advance_failed = True
+        self._has_advance_failed = True  # stays set if the write raises
         await self._disk.note_used(self._clock.wall_ms())
         self._announced = self._progress.position
         self._has_advance_failed = False
 
     def _announce(self) -> None:
+        """Queue a report to every peer."""
         self._due |= dict.fromkeys(self._cluster.others)
 
     def _report_refill(self) -> None:
@@ -193,6 +207,10 @@ class RollbackWatch:
                 self._due[peer] = None
 
     async def _report(self, peer: str, *, is_stopping: bool) -> None:
+        """Send this disk's position to a peer, and check the disk against the position that the peer remembers.
+
+        If the peer has kept another position, a second report lets it replace that one.
+        """
         position = self._announced or self._progress.position
         lost_writes = self._lost_writes
         report = ReportPosition(
@@ -204,10 +222,12 @@ class RollbackWatch:
         )
         reply = (await self._cluster.call(peer, report)).message
         lost_writes.note_peer(peer, reply.refilling)
-        if reply.yours is not None and not self._progress.has_reached(Position(*reply.yours)):
+        remembered = None if reply.yours is None else Position(*reply.yours)
+        if remembered is not None and not self._progress.has_reached(remembered):
             self.note_loss(f"{peer} remembers a later state of the disk")
-            lost_writes.note_later_state(peer, Position(*reply.yours), reply)
-            if self._has_old_data and not self._progress.has_reached(Position(reply.yours[0], 1)):
+            lost_writes.note_later_state(peer, remembered, reply)
+            start_of_run = Position(remembered.run, 1)
+            if self._has_old_data and not self._progress.has_reached(start_of_run):
                 await self._keep_old_data()
         self._disk.checked_by.add(peer)
         if (passed := self._checks.pop(peer, None)) is not None:
@@ -226,8 +246,11 @@ class RollbackWatch:
             await self._cluster.call(peer, report)
 
     async def close(self) -> None:
-        """Exchange last positions. A peer that is later restored to any earlier moment is then recognized, although
-        this node has missed the writes in between."""
+        """Stop reporting, and exchange last positions with the peers.
+
+        A peer that is later restored to any earlier moment is then recognized, although this node has missed the writes
+        in between.
+        """
         if self._task is None:
             return
         self._lost_writes.update_file()

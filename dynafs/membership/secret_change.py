@@ -20,7 +20,11 @@ class SecretChange:
     """Waits for all members to have the new secret."""
 
     def __init__(self, lacking: Callable[[], list[str]], take_over: Callable[[], Awaitable[None]]) -> None:
-        """lacking: returns the members that have not proved the new secret. take_over: called once none is lacking."""
+        """Set the callbacks.
+
+        lacking: returns the members that have not yet proved that they have the new secret.
+        take_over: switches this node to the new secret; called once no member lacks it.
+        """
         self.lacking = lacking
         self._take_over = take_over
         self.is_done = False

@@ -15,7 +15,7 @@ RestartChecker = Callable[[Collection[str]], Awaitable[RestartCheck]]
 
 
 class SelfStatus:
-    """The status of one node. restart: stops the node and starts it again; None when this is not supported."""
+    """The status of one node. Its components update the attributes as they run."""
 
     def __init__(
         self,
@@ -24,7 +24,11 @@ class SelfStatus:
         check_restart: RestartChecker | None = None,
         location: Location | None = None,
     ) -> None:
-        """started_ms: milliseconds since 1970 by this node's clock."""
+        """Create the status of a node that has just started.
+
+        started_ms: milliseconds since 1970 by this node's clock.
+        restart: stops the node and starts it again; None if that is not supported.
+        """
         self.started_ms = started_ms
         self.restart = restart
         self.check_restart = check_restart
@@ -53,7 +57,7 @@ class SelfStatus:
         return self._is_draining
 
     def announce(self, http: str) -> None:
-        """Publish the address of the HTTP server. http: HOST:PORT."""
+        """Publish the HOST:PORT of the HTTP server."""
         self._http = http
 
     def set_draining(self, *, is_on: bool) -> None:

@@ -1,4 +1,9 @@
-"""The ring that a node starts with: from its settings, its seeds, its index, or the copy outside the index."""
+"""Chooses the ring state (members and data placement) with which a node starts.
+
+The first ring comes from the node's settings, or from a seed if the node joins an existing cluster. Later states are
+stored in the node's index, its metadata database. A file outside the index has a copy (`stored_ring`), for the case
+that the index is lost or outdated.
+"""
 
 import msgspec
 
@@ -20,7 +25,7 @@ FOUNDING_FACT = "founding"
 
 
 async def store_founding(store: Store, introduction: Introduction, state: bytes) -> None:
-    """Store what a seed has told of its cluster."""
+    """Store the cluster parameters that a seed has sent, and its ring state unless this node has one."""
     founding = ClusterParameters(
         introduction.n, introduction.r, introduction.w, introduction.partitions, introduction.ring_digest
     )
@@ -31,16 +36,20 @@ async def store_founding(store: Store, introduction: Introduction, state: bytes)
 
 def load_founding(store: Store) -> tuple[ClusterParameters, Ring]:
     """Return the parameters of `store_founding`, and the latest stored ring."""
-    kept = store.fact(FOUNDING_FACT)
+    parameters = store.fact(FOUNDING_FACT)
     state = store.fact(RING_FACT)
-    assert kept is not None
+    assert parameters is not None
     assert state is not None
-    founding = decode_stored("founding", msgspec.msgpack.Decoder(ClusterParameters).decode, kept)
+    founding = decode_stored("founding", msgspec.msgpack.Decoder(ClusterParameters).decode, parameters)
     return founding, decode_stored("ring state", decode_ring_state, state).ring
 
 
 async def check_ring(store: Store, ring_digest: bytes) -> None:
-    """Refuse data that was placed by another ring: members cannot be changed by editing the settings."""
+    """Raise StoreRefused if the data was placed by another first ring than the settings now describe.
+
+    Members cannot be changed by editing the settings. On a new disk, this stores the ring's digest and the initial
+    state of the refill from peers (`disk_history`).
+    """
     known = store.fact("ring_digest")
     if store.fact(STATE_FACT) is None:
         await store.put_fact(STATE_FACT, first_state(is_new=known is None))
@@ -54,13 +63,21 @@ async def check_ring(store: Store, ring_digest: bytes) -> None:
 
 
 async def load_ring(store: Store, first: Ring, remembered: RingState | None) -> RingState:
-    """Return the ring to start with. remembered: the one that is stored outside the index."""
+    """Return the ring state to start with.
+
+    The copy replaces the index's state only if its version is higher, and either the index has lost writes and the copy
+    descends from its state, or that state has a single replica. The encryption keys of the losing state are kept.
+
+    first: the ring to use if the index has none.
+    remembered: the copy outside the index, if there is one.
+    """
     stored = store.fact(RING_FACT)
     state = RingState.first(first) if stored is None else decode_stored("ring state", decode_ring_state, stored)
     if remembered is None:
         return state
     is_outdated = store.progress.missing is not None and relation(remembered, state) is Relation.LATER
-    if remembered.version <= state.version or not (is_outdated or state.ring.n == 1):
+    prefers_copy = remembered.version > state.version and (is_outdated or state.ring.n == 1)
+    if not prefers_copy:
         # The file is about to be overwritten.
         await KeptKeys(store).keep(remembered.store_keys.sets, state)
         return state

@@ -1,6 +1,8 @@
-"""The ring of a node that is not running, and whether that node can afford to lose its index.
+"""Reads the ring state from a node's directories, and checks before a start that no irreplaceable part is missing.
 
-The index has the ring only after the first ring change, and may be what is lost. So a node also writes it to a file.
+A node has a data directory and an index (its metadata database), which may be on separate devices. If one of them is
+lost, the ring tells whether other nodes have replicas. But the index has the ring only after the first ring change, and
+may itself be what is lost. So a node also writes the ring to a file in its data directory.
 """
 
 import asyncio
@@ -25,7 +27,7 @@ from dynafs.wire.ring import decode_ring_state, encode_ring_state
 
 
 def write_ring_file(directory: Path, state: RingState) -> None:
-    """Update the file if the disk allows it. A running node does not need it."""
+    """Update the ring file. A failure is only counted, because a running node does not need the file."""
     path = directory / RING_FILE
     data = encode_ring_state(state)
     try:
@@ -93,7 +95,10 @@ def is_single_copy(settings: Settings) -> bool:
 
 
 def _lost_part(settings: Settings) -> str:
-    """Return what a node that has run before is missing, and what to do with a single copy; else empty."""
+    """Return an error message if a node that has run before lacks its data or its current index; else "".
+
+    The message assumes that no other node has a replica.
+    """
     data = Path(settings.node.data_dir)
     home = index_home_of(settings)
     identity = read_identity(data, settings.cluster.id, settings.node.name)
@@ -124,9 +129,12 @@ def _lost_part(settings: Settings) -> str:
 
 
 def check_disks(settings: Settings) -> None:
-    """Raise StoreRefused if the node must not start on its directories, for example because the only copy of its
-    records is missing and it would answer 404 for all files. Changes nothing. Raises OSError."""
+    """Raise StoreRefused if the node must not start on its directories. Changes nothing, and may raise OSError.
+
+    For example, the only copy of its records may be missing, so that it would answer 404 for all objects.
+    """
     check_directories(settings)
     check_index_home(settings)
-    if (problem := _lost_part(settings)) and is_single_copy(settings):
+    problem = _lost_part(settings)
+    if problem and is_single_copy(settings):
         raise StoreRefused(problem)

@@ -1,4 +1,4 @@
-"""Waiting for calls to several nodes at the pace of those that suffice."""
+"""Waits for calls to several nodes only until enough have ended, so that a slow node does not hold up the caller."""
 
 import asyncio
 from collections.abc import Callable, Collection
@@ -11,10 +11,16 @@ from dynafs.observe.supervision import report_failure
 async def wait_for_enough(
     calls: Collection["asyncio.Future[Any]"], is_enough: Callable[[], bool], grace_s: float = 0.0
 ) -> None:
-    """Return when all calls have ended, or `grace_s` after those that have are enough. The others go on."""
+    """Wait until all calls have ended or `is_enough` returns True. Unfinished calls are not cancelled.
+
+    grace_s: how much longer to wait for the remaining calls once there are enough.
+    """
     for call in calls:
         call.add_done_callback(_retrieve)
-    while (pending := [call for call in calls if not call.done()]) and not is_enough():
+    while True:
+        pending = [call for call in calls if not call.done()]
+        if not pending or is_enough():
+            break
         await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
     if pending and grace_s:
         await asyncio.wait(pending, timeout=grace_s)
@@ -26,5 +32,7 @@ def has_replied(call: "asyncio.Future[Any]") -> bool:
 
 
 def _retrieve(call: "asyncio.Future[Any]") -> None:
-    if not call.cancelled() and (error := call.exception()) is not None and not isinstance(error, DynafsError):
+    """Retrieve the error of a call that nobody may await, and report it if it is a bug."""
+    error = None if call.cancelled() else call.exception()
+    if error is not None and not isinstance(error, DynafsError):
         report_failure("request", error)
