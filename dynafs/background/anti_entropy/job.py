@@ -1,5 +1,8 @@
 """Anti-entropy: two nodes compare their trees and exchange only what differs.
 
+Each node has two kinds of Merkle tree, one of its records and one of its chunks. A node "refills" while it copies its
+data back onto a new disk (`resync`).
+
 Problem: copies that a node missed while it was down, or lost with its disk, must be restored before a client reads
 them. Finding out that nothing is missing must be cheap, however much is stored.
 
@@ -61,7 +64,11 @@ class AntiEntropy:
         jobs: JobRegistry,
         settings: HealingSettings,
     ) -> None:
-        """merge: merges a peer's record into the local one. is_refilling: see `TreeService`."""
+        """Register the job `anti-entropy`.
+
+        merge: merges a peer's record into the local one.
+        is_refilling: returns whether this node is refilling a kind of tree.
+        """
         self._rescue = rescue
         self._is_refilling = is_refilling
         self._cluster = cluster
@@ -76,8 +83,8 @@ class AntiEntropy:
         self.behind: set[str] = set()
         #: those of them that the current run compares
         self._catching_up: set[str] = set()
-        #: when the latest run began that had no error. It is not stored, so a node assumes one that was an interval
-        #: before its start: else a restart would revive every write that a peer has ever missed.
+        #: the start time of the latest run without an error. It is not stored, so a node assumes such a run one
+        #: interval before it started. Otherwise, every write that a peer has ever missed would count as missing again.
         self._compared_s = clock.monotonic_s() - self._interval_s
         self.job = jobs.add("anti-entropy", self._run, settings.anti_entropy_interval_s, UNLIMITED)
         self._trees = TreeReader(self.job, cluster, store, transfers.window)
@@ -85,15 +92,18 @@ class AntiEntropy:
         self._exchange = LeafExchange(self.job, cluster, store, self._trees, self._merge_or_report, transfers)
 
     def _merge_or_report(self, key: bytes, data: bytes) -> "asyncio.Future[None]":
-        """Every run meets a record that `merge_pulled` leaves out, so the first one that meets none ends the report."""
+        """Merge a peer's record, and report to operators if it is invalid.
+
+        An invalid record is never stored, so every run meets it again. The first run that meets none clears the report.
+        """
         try:
             return self._merge(key, data)
         except (RequestInvalid, RemoteProtocolError):
-            cure = (
+            remedy = (
                 "upload again or delete the objects that `record.refused` names in the log, "
                 f"then run `dynafs jobs --node {NODE} --start anti-entropy`"
             )
-            count_failure(_COPYING, "they are invalid", LASTING._replace(level="degraded"), cure)
+            count_failure(_COPYING, "they are invalid", LASTING._replace(level="degraded"), remedy)
             raise
 
     def on_peer_up(self) -> None:
@@ -120,12 +130,14 @@ class AntiEntropy:
                 self._leave_out(kind, self._cluster.me)
                 continue
             shared = await self._shared()
-            restored = self._disk.generation if kind == "records" and self._disk.must_compare else ""
+            # A restored disk stays marked until its records have been compared with all its witnesses.
+            restored_generation = self._disk.generation if kind == "records" and self._disk.must_compare else ""
             await self._trees.in_batches(
                 kind, shared, self._repair, lambda _, error: job.note(error), partial(self._leave_out, kind)
             )
-            if restored and not job.has_error and not self._left_out and shared.keys() >= {*self._cluster.witnesses}:
-                await self._disk.note_compared(restored)
+            is_complete = not job.has_error and not self._left_out
+            if restored_generation and is_complete and shared.keys() >= set(self._cluster.witnesses):
+                await self._disk.note_compared(restored_generation)
         if not job.has_error:
             self.behind.difference_update(self._catching_up)
             self._compared_s = began_s
@@ -139,7 +151,7 @@ class AntiEntropy:
         await self._exchange.repair(kind, batch, refilling=self._left_out.get(kind, ()))
 
     async def _may_wait(self, job: Job) -> bool:
-        """Return whether this run is only due to refills, and all of them go on."""
+        """Return whether to skip this run: it was scheduled only to check on refills, and none has finished."""
         if not self._left_out or job.is_requested or self._clock.monotonic_s() >= self._due_s:
             return False
         for kind, nodes in self._left_out.items():
@@ -150,13 +162,13 @@ class AntiEntropy:
 
     async def _refilling_among(self, job: Job, kind: str, nodes: set[str]) -> set[str]:
         """Return those nodes that still refill a kind of tree. A peer tells in its reply about any partition."""
-        found = {self._cluster.me} & nodes if self._is_refilling(kind) else set()
+        refilling = {self._cluster.me} & nodes if self._is_refilling(kind) else set()
         asked = {node: partitions[:1] for node, partitions in (await self._shared()).items() if node in nodes}
-        await self._trees.differing_at(kind, asked, lambda _, error: job.note(error), found.add)
-        return found
+        await self._trees.differing_at(kind, asked, lambda _, error: job.note(error), refilling.add)
+        return refilling
 
     def _leave_out(self, kind: str, node: str) -> None:
-        """Do without a node that refills its disk, and come back to it soon."""
+        """Skip a node that is refilling, and schedule another run to check on it."""
         self._left_out.setdefault(kind, set()).add(node)
         self.job.run_soon(REFILL_DELAYS * self._after_return_s)
 
@@ -168,6 +180,10 @@ class AntiEntropy:
         me = self._cluster.me
         is_moving = view.state.step is Step.MOVING
         partitions = range(view.partition_count)
-        owners = view.state.ring.owners if is_moving else [view.owners_of(one) for one in partitions]
-        owned = [one for one in partitions if me in owners[one]]
-        return {node: [one for one in owned if node in owners[one]] for node in peers if node not in view.away}
+        owners = view.state.ring.owners if is_moving else [view.owners_of(partition) for partition in partitions]
+        owned = [partition for partition in partitions if me in owners[partition]]
+        return {
+            node: [partition for partition in owned if node in owners[partition]]
+            for node in peers
+            if node not in view.away
+        }

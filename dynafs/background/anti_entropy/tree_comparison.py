@@ -1,4 +1,12 @@
-"""Tree comparison: finds the leaves that differ at another node, and reads the entries of leaves."""
+"""Compares Merkle trees with peers: finds the leaves that differ, and reads their entries.
+
+A node has two kinds of tree, "records" and "chunks". A leaf covers a small range of hashes, and its entries map an item
+(a record's key or a chunk's id) to a digest. A range of leaves is given by its first leaf and its `span`, the number of
+leaves. Nodes compare a range by its "sum", which combines the hashes of all its entries.
+
+`tree_descent` chooses the ranges to compare. This module sends the requests, through the `Window` that limits a node's
+background traffic.
+"""
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -41,7 +49,7 @@ class Leaf:
 
 
 def place_of(kind: str, item: bytes) -> bytes:
-    """Return the hash that places an entry of a tree. item: a record's key, or a chunk's id."""
+    """Return the hash that determines the leaf of an item: a record's key or a chunk's id."""
     return file_hash(item) if kind == "records" else item
 
 
@@ -58,8 +66,12 @@ class TreeReader:
         *,
         is_durable: bool = False,
     ) -> None:
-        """job: None if no operator may pause the work. ring_version: the oldest that peers must have, 0 for any.
-        is_durable: see `ReadLeaves`."""
+        """Create a reader.
+
+        job: the job that the work belongs to, or None if no operator may pause it.
+        ring_version: the oldest ring version that peers may have, 0 for any.
+        is_durable: passed on in `ReadLeaves`, for callers that must not rely on unsynced records.
+        """
         self._job = job
         self._cluster = cluster
         self._store = store
@@ -96,8 +108,11 @@ class TreeReader:
         on_error: OnError,
         on_refilling: OnRefilling | None = None,
     ) -> None:
-        """Compare like `differing_at`, and meanwhile work on the leaves that differ, in batches. The work reads a batch
-        with `read_all`, and advances the job's progress by its part."""
+        """Compare like `differing_at`, and process the differing leaves in batches as they are found.
+
+        work: called with the kind of tree and a batch. It must read the batch with `read_all`, and advance the job's
+        progress by `batch.part`.
+        """
         descent = self._descent(kind, peers, on_error, on_refilling)
         self._leaf_rows = None
 
@@ -114,7 +129,10 @@ class TreeReader:
     def _descent(
         self, kind: str, peers: Mapping[str, Sequence[int]], on_error: OnError, on_refilling: OnRefilling | None
     ) -> Descent:
+        """Return a `Descent` that compares the given partitions with each peer over the network."""
+
         async def compare_at(node: str, firsts: Sequence[int], span: int) -> set[int]:
+            """Return the first leaves of the ranges that differ at one peer."""
             ask = partial(self._compare, kind, node, firsts, span)
             try:
                 reply = await self._window.call(self._job, ask, LISTING_BYTES)
@@ -130,14 +148,14 @@ class TreeReader:
         async def compare(page: Ranges) -> PeersAt:
             asked = page.by_peer()
             replies = (compare_at(node, firsts, page.span) for node, firsts in asked.items())
-            found = dict(zip(asked, await gather_bounded(replies, min(len(asked), BATCHES_MAX)), strict=True))
-            firsts = sorted(set[int]().union(*found.values()))
-            return {first: [node for node in page.peers[first] if first in found[node]] for first in firsts}
+            differing = await gather_bounded(replies, min(len(asked), BATCHES_MAX))
+            return page.narrowed(dict(zip(asked, differing, strict=True)))
 
         span = leaves_per_partition(self._cluster.view.partition_count)
         return Descent(peers, span, compare, partial(self._window.page_rows, PAGE_RANGES))
 
     async def _compare(self, kind: str, node: str, firsts: Sequence[int], span: int) -> Differing:
+        """Send the local sums of some ranges to a peer, which replies with the indexes of those that differ."""
         sums = await self._store.tree_sums(kind, firsts, span)
         rows = [(first.to_bytes(2, "big"), total) for first, total in zip(firsts, sums, strict=True)]
         request = CompareTrees(kind, span, self._ring_version)
@@ -155,32 +173,32 @@ class TreeReader:
         """Return the entries of at most LEAVES_MAX leaves. Raises StoreError."""
         own = await self.read(kind, self._cluster.me, list(batch.peers))
         leaves = {number: Leaf(rows) for number, rows in own.items()}
-        numbers_of = batch.by_peer()
+        leaves_by_peer = batch.by_peer()
 
         async def read_peer(node: str) -> dict[int, Rows]:
             try:
-                return await self.read(kind, node, numbers_of[node])
+                return await self.read(kind, node, leaves_by_peer[node])
             except DynafsError as error:
                 on_error(node, error)
                 return {}
 
-        theirs = await gather_bounded(map(read_peer, numbers_of), len(numbers_of))
-        for node, found in zip(numbers_of, theirs, strict=True):
-            for number, rows in found.items():
+        theirs = await gather_bounded(map(read_peer, leaves_by_peer), len(leaves_by_peer))
+        for node, node_leaves in zip(leaves_by_peer, theirs, strict=True):
+            for number, rows in node_leaves.items():
                 leaves[number].theirs[node] = rows
-        self._leaf_rows = max(sum(map(len, found.values())) / len(found) for found in (own, *theirs) if found)
+        self._leaf_rows = max(mean_leaf_rows(node_leaves) for node_leaves in (own, *theirs) if node_leaves)
         return leaves
 
     async def read(self, kind: str, node: str, leaves: Sequence[int]) -> dict[int, Rows]:
         """Return {leaf: its entries} for ascending leaves, at a peer or here. Raises DynafsError."""
-        found: dict[int, Rows] = {leaf: {} for leaf in leaves}
+        entries: dict[int, Rows] = {leaf: {} for leaf in leaves}
         after = b""
         is_end = False
         while not is_end:
             read = partial(self._read_page, kind, node, leaves, after)
             page, is_end = await self._window.call(self._job, read, LISTING_BYTES)
-            leaves, after = _sort_into(found, kind, page)
-        return found
+            leaves, after = _sort_into(entries, kind, page)
+        return entries
 
     async def _read_page(
         self, kind: str, node: str, leaves: Sequence[int], after: bytes
@@ -196,11 +214,16 @@ class TreeReader:
         return page, answer.message.is_end or not page
 
 
+def mean_leaf_rows(leaves: Mapping[int, Rows]) -> float:
+    """Return the mean number of entries in some leaves, of which there must be at least one."""
+    return sum(len(rows) for rows in leaves.values()) / len(leaves)
+
+
 def _raise(_node: str, error: DynafsError) -> None:
     raise error
 
 
-def _sort_into(found: Mapping[int, Rows], kind: str, page: Sequence[tuple[bytes, bytes]]) -> tuple[list[int], bytes]:
+def _sort_into(entries: Mapping[int, Rows], kind: str, page: Sequence[tuple[bytes, bytes]]) -> tuple[list[int], bytes]:
     """Add the entries of a page to their leaves; return the leaves to ask for next, and the item to continue after.
 
     Entries of leaves that were not asked for are ignored.
@@ -208,6 +231,8 @@ def _sort_into(found: Mapping[int, Rows], kind: str, page: Sequence[tuple[bytes,
     number = -1
     for item, digest in page:
         number = leaf_of(place_of(kind, item))
-        if number in found:
-            found[number][item] = digest
-    return [leaf for leaf in found if leaf >= number], page[-1][0] if page else b""
+        if number in entries:
+            entries[number][item] = digest
+    remaining_leaves = [leaf for leaf in entries if leaf >= number]
+    last_item = page[-1][0] if page else b""
+    return remaining_leaves, last_item

@@ -1,5 +1,8 @@
-"""The job that compares every record with its hash tree, and recomputes all branches: a wrong tree would hide a
-difference from `anti_entropy`."""
+"""The job `tree-rebuild`: corrects a node's Merkle trees, because a wrong tree would hide differences between nodes.
+
+A run has two phases. It checks the digest that the tree lists for each record, and then recomputes all branches. The
+job saves its position, whose first byte names the phase, so that it can resume after a restart.
+"""
 
 from collections.abc import Sequence
 
@@ -29,13 +32,16 @@ class TreeRebuild:
 
     async def _rebuild(self, job: Job) -> None:
         phase = job.position[:1]
-        place = job.position[1:]
-        if phase != _BRANCHES:
-            await self._check_records(job, place)
-        await self._recount_branches(job, int.from_bytes(place) if phase == _BRANCHES else 0)
+        resume_at = job.position[1:]
+        if phase == _BRANCHES:
+            await self._recount_branches(job, int.from_bytes(resume_at))
+        else:
+            await self._check_records(job, resume_at)
+            await self._recount_branches(job, 0)
         await job.save_end()
 
     async def _check_records(self, job: Job, after: bytes | None) -> None:
+        """Check the digests of all records after a key."""
         job.progress.begin("records", self._store.estimated_rows("records"))
         while after is not None:
             await job.save_position(_RECORDS + after)
@@ -47,17 +53,17 @@ class TreeRebuild:
             after = page.after
 
     async def _correct(self, job: Job, rows: Sequence[tuple[bytes, bytes]]) -> None:
-        """Rewrite those of some records whose digest in the tree is wrong."""
+        """Rewrite the records whose digest in the tree is wrong, unless they have changed since the scan."""
         suspects: dict[bytes, bytes] = {}
         for first in range(0, len(rows), LOAD_ROWS):
             await job.give_way()
-            some = rows[first : first + LOAD_ROWS]
-            await load_rows(self._store.load_digests, [key for key, _ in some])
-            suspects |= {key: data for key, data in some if self._store.listed_digest(key) != record_digest(data)}
+            batch = rows[first : first + LOAD_ROWS]
+            await load_rows(self._store.load_digests, [key for key, _ in batch])
+            suspects |= {key: data for key, data in batch if self._store.listed_digest(key) != record_digest(data)}
         await load_rows(self._store.load_records, list(suspects))
         for key, data in suspects.items():
-            is_settled = self._store.read_record(key) == self._store.latest_record(key) == data
-            if is_settled and self._store.listed_digest(key) != record_digest(data):
+            is_unchanged = self._store.read_record(key) == self._store.latest_record(key) == data
+            if is_unchanged and self._store.listed_digest(key) != record_digest(data):
                 log.warning("tree.corrected", key=key)
                 await self._store.put_record(key, data)
 
