@@ -1,5 +1,8 @@
 """Hinted handoff: fallbacks store the writes that an owner missed, and deliver them when it is up again.
 
+A hint's "target" is the owner that it is for. A "stray" is a local copy that other nodes own. A "piece" is a chunk or
+an erasure-coded fragment. `peers` are always those that are up and whose ring this node has seen.
+
 Problem: an owner that was down for a minute should not need a comparison with all its peers to catch up, and in the
 meantime there should be as many copies as the write asked for.
 
@@ -99,6 +102,7 @@ class Handoff:
         self.job.run_soon()
 
     async def _hand_over(self, job: Job) -> None:
+        """Process the hints for all targets once, after measuring them for the progress report."""
         targets = await self._store.hint_targets()
         total_bytes = 0
         for target in filter(self._cluster.is_up, targets):
@@ -107,64 +111,77 @@ class Handoff:
                 await job.admit(0)
                 total_bytes += sum(await self._sizes_of(page))
         job.progress.begin("hints", total_bytes)
-        left = await gather_bounded((self._empty(job, one) for one in targets), min(len(targets), BATCHES_MAX))
+        deliveries = (self._process_target(job, target) for target in targets)
+        left = await gather_bounded(deliveries, min(len(targets), BATCHES_MAX))
         self._hints.recount(sum(count for count, _ in left), sum(size_bytes for _, size_bytes in left))
 
-    async def _empty(self, job: Job, target: str) -> tuple[int, int]:
+    async def _process_target(self, job: Job, target: str) -> tuple[int, int]:
         """Process the hints for one node; return the number and size of those that are left."""
-        count = size_bytes = 0
+        count = 0
+        size_bytes = 0
         async for page in self._hints.pages_for(target):
             await job.admit(0)
             peers = set(await self._rescue.checked_peers())
             left = dict.fromkeys(page)
             is_up = target in peers
-            due = [one for one in page if is_up or self._may_expire(one, peers) or not self._is_for_owner(one)]
+            due = [hint for hint in page if is_up or self._may_expire(hint, peers) or not self._is_for_owner(hint)]
             if due:
                 # If this fails, the hints stay for the next run.
                 await self._rescue.before_removal()
             moves = (
-                Move(partial(self._process, one, size, left, peers), size if is_up else 0, size, size if is_up else 0)
-                for one, size in zip(due, await self._sizes_of(due), strict=True)
+                Move(
+                    partial(self._process, hint, size, left, peers),
+                    size_bytes=size if is_up else 0,
+                    memory_bytes=size,
+                    progress=size if is_up else 0,
+                )
+                for hint, size in zip(due, await self._sizes_of(due), strict=True)
             )
             await self._window.run(job, moves)
             await self.strays.pass_on()
-            count = count + len(left)
-            size_bytes = size_bytes + sum(one.size_bytes for one in left)
+            count += len(left)
+            size_bytes += sum(hint.size_bytes for hint in left)
         return count, size_bytes
 
     async def _sizes_of(self, hints: Sequence[Hint]) -> list[int]:
-        """Return the bytes that each hint may move. One for a chunk that was here before it counts none of them."""
-        bare = [one.chunk_id for one in hints if one.chunk_id and one.size_bytes <= HINT_SIZE_BYTES]
-        if bare and (loading := self._store.load_chunks(bare)) is not None:
+        """Return the bytes that delivering each hint may transfer.
+
+        If a chunk was stored here before its hint, the hint's size does not include it, so it is looked up.
+        """
+        unsized = [hint.chunk_id for hint in hints if hint.chunk_id and hint.size_bytes <= HINT_SIZE_BYTES]
+        if unsized and (loading := self._store.load_chunks(unsized)) is not None:
             await loading
-        sizes = {one: self._store.chunk_size_bytes(one) for one in bare}
-        return [max(one.size_bytes, sizes.get(one.chunk_id, 0)) for one in hints]
+        sizes = {chunk_id: self._store.chunk_size_bytes(chunk_id) for chunk_id in unsized}
+        return [max(hint.size_bytes, sizes.get(hint.chunk_id, 0)) for hint in hints]
 
     def _is_old(self, hint: Hint) -> bool:
+        """Return whether a hint is past its maximum age. One that counted towards a write quorum never is."""
         return not hint.is_counted and not 0 <= self._clock.wall_ms() - hint.since_ms <= self._age_ms
 
     def _owners(self, hint: Hint) -> tuple[str, ...]:
         return self._cluster.owners(hint.chunk_id or file_hash(hint.key))
 
-    def _heirs(self, hint: Hint, peers: Collection[str]) -> list[str]:
-        """Return the owners in reach that can take the place of a hint's target."""
-        return [one for one in self._owners(hint) if one != hint.target and (one in peers or one == self._cluster.me)]
+    def _other_owners(self, hint: Hint, peers: Collection[str]) -> list[str]:
+        """Return the reachable owners other than the hint's target."""
+        others = [node for node in self._owners(hint) if node != hint.target]
+        return [node for node in others if node in peers or node == self._cluster.me]
 
     def _is_enough(self, hint: Hint, count: int) -> bool:
         """Return whether this many owners are a majority; of two, one has to do."""
-        owners = len(self._owners(hint))
-        return count >= max(min(owners // 2 + 1, owners - 1), 1)
+        owner_count = len(self._owners(hint))
+        majority = owner_count // 2 + 1
+        return count >= max(min(majority, owner_count - 1), 1)
 
     def _may_expire(self, hint: Hint, peers: Collection[str]) -> bool:
         """Return whether a hint is old, and enough owners are in reach to do without it."""
-        return self._is_old(hint) and self._is_enough(hint, len(self._heirs(hint, peers)))
+        return self._is_old(hint) and self._is_enough(hint, len(self._other_owners(hint, peers)))
 
     async def _is_dispensable(self, hint: Hint, peers: Collection[str]) -> bool:
         """Deliver an old hint to the other owners; return whether enough of them hold its record or chunk."""
         if not self._may_expire(hint, peers):
             return False
         count = 0
-        for node in self._heirs(hint, peers):
+        for node in self._other_owners(hint, peers):
             try:
                 if await self._send(hint._replace(target=node)):
                     count += 1
@@ -176,18 +193,25 @@ class Handoff:
         return hint.target in self._owners(hint)
 
     async def _process(self, hint: Hint, size_bytes: int, left: dict[Hint, None], peers: Collection[str]) -> int:
-        """Deliver a hint if its target is up, or drop it if it is too old, and remove it from `left`; return the bytes
-        delivered. Raises DynafsError."""
+        """Deliver, expire or readdress one hint, and return the bytes delivered. Raises DynafsError.
+
+        A hint for an owner is removed only if `_send` reports it done, either for its target or, if the hint is old,
+        for a majority of the owners (`_is_dispensable`).
+
+        left: the hints of the page that remain. This one is taken out of it if it is removed.
+        """
         is_sent = False
         if not self._is_for_owner(hint):
             await self._readdress(hint)
         else:
             await self._load(hint)
             is_sent = self._cluster.is_up(hint.target) and await self._send(hint)
-            # The move may have waited for long, and the hint of a later write may count for its quorum.
-            if not is_sent and not (await self._is_dispensable(hint, peers) and self._hints.is_current(hint)):
-                return 0
-            # At once, or it could be the hint of a newer write of the same record.
+            if not is_sent:
+                # This call may have waited for long, and a later write's hint, which counts for its quorum, must stay.
+                has_expired = await self._is_dispensable(hint, peers) and self._hints.is_current(hint)
+                if not has_expired:
+                    return 0
+            # Await nothing before the removal, or it could hit the hint of a newer write of the same record.
             await self._store.remove_hint(hint)
             await self._drop_copy(hint)
             if is_sent:
@@ -199,19 +223,27 @@ class Handoff:
 
     async def _load(self, hint: Hint) -> None:
         """Load the rows that are read when a hint is removed."""
-        if (loading := self._store.load_hints([hint._replace(target=one) for one in self._owners(hint)])) is not None:
+        hints = [hint._replace(target=owner) for owner in self._owners(hint)]
+        if (loading := self._store.load_hints(hints)) is not None:
             await loading
         if hint.chunk_id and (loading := self._store.load_chunks([hint.chunk_id], hint.upload_id)) is not None:
             await loading
 
     async def _readdress(self, hint: Hint) -> None:
-        """Replace a hint whose target is no longer an owner by hints for the new owners."""
+        """Remove a hint whose target is no longer an owner. The data stays.
+
+        Hints for the new owners are stored first, unless this node is one of them or has a hint for one already.
+        """
         await self._add_hints(hint, self._owners(hint))
         await self._store.remove_hint(hint)
 
     async def _send(self, hint: Hint) -> bool:
-        """Send a hint's record or chunk; return whether the hint is done: the target has it, or the local copy is
-        gone."""
+        """Send a hint's record or chunk to its target, and return whether the hint is done.
+
+        It is done if the target has the data, or if the local copy is gone or belongs to a deleted version. It is also
+        done if the target refuses this node as a former member. The store is then set aside for an export first, unless
+        the record has only tombstones.
+        """
         try:
             if hint.chunk_id:
                 if not await self._is_deleted(hint):
@@ -236,8 +268,11 @@ class Handoff:
             return True
 
     async def _has_stray(self, hint: Hint, data: bytes) -> bool:
-        """Return whether the target holds the same record durably. After a ring change it does, and small files are in
-        their records. A write's hint is for a node that has missed it, so that one is not asked."""
+        """Return whether the hint is for a stray record that the target already holds durably.
+
+        That is usual after a ring change, and asking saves a transfer, because records contain small files. The target
+        of a write's hint has missed that write, so it is not asked.
+        """
         is_stray = hint.size_bytes <= HINT_SIZE_BYTES
         # A returning member may still withdraw what it has.
         if not is_stray or len(data) < COMPARED_SIZE_BYTES_MIN or hint.target in self._cluster.view.away:
@@ -248,47 +283,66 @@ class Handoff:
             return False
 
     async def _send_chunk(self, hint: Hint) -> None:
-        """Raises ChunkUnavailable if no node has good bytes. The hint then stays: a read error may pass."""
+        """Send a piece unless the target has a good copy. If this node is an owner, replace its own damaged copy too.
+
+        Raises ChunkUnavailable if no node has good bytes. The hint then stays, because a read error may be transient.
+        """
         piece_id = hint.chunk_id
         store = self._store
         await load_rows(store.load_chunks, [piece_id])
         # A piece that is missing here was collected or converted.
-        if store.chunk_state(piece_id) == "missing" or (body := await self._lacking_body(hint)) is None:
+        if store.chunk_state(piece_id) == "missing":
+            return
+        body = await self._lacking_body(hint)
+        if body is None:
             return
         await repair_chunk(self._cluster, hint.target, StoreChunk(piece_id, hint.upload_id, hint.key), body)
         if self._cluster.me in self._owners(hint) and store.chunk_state(piece_id) == "quarantined":
             await store.put_chunk(piece_id, hint.upload_id, hint.key, body, is_verified=True, keeps_release=True)
 
     async def _is_deleted(self, hint: Hint) -> bool:
-        """Return whether an owner has a chunk only for a version that is gone. It keeps its copy, so anti-entropy can
-        still send that if it is in use after all."""
+        """Return whether this node owns the chunk, and its only reference is from a version that is gone.
+
+        An owner keeps its copy, so anti-entropy can still send it if it is in use after all.
+        """
         if self._cluster.me not in self._owners(hint):
             return False
-        return [one.has_ended for one in await self._store.references_to([hint.chunk_id], 2)] == [True]
+        references = await self._store.references_to([hint.chunk_id], 2)
+        return len(references) == 1 and references[0].has_ended
 
     async def _pass_on_release(self, hint: Hint) -> None:
-        """Repeat a release that has reached the target before the chunk, which would stay there for a day."""
+        """Release the reference at the target too, if the local one shows that its version is gone.
+
+        The original release may have reached the target before the chunk, which would then stay there for a day.
+        """
         await load_rows(partial(self._store.load_chunks, upload_id=hint.upload_id), [hint.chunk_id])
         if (held := self._store.reference(hint.chunk_id, hint.upload_id)) is not None and held.has_ended:
             await self._cluster.call(hint.target, ReleaseReferences(hint.chunk_id, hint.upload_id))
 
     async def _lacking_body(self, hint: Hint) -> ChunkBytes | None:
-        """Return the bytes to send; None if the target has read the right ones, and has the reference of this upload.
-        Raises DynafsError."""
+        """Return the bytes that the target needs. Raises DynafsError.
+
+        Returns None if the target has just verified its copy, and has confirmed this upload's reference to it.
+        """
         piece_id = hint.chunk_id
         # The local piece is dropped next, and may be the last good one.
-        theirs = await verified_hash(self._cluster, Place(hint.target, piece_id))
-        if theirs and is_fragment(piece_id) and theirs != chunk_id_of(await self._transfers.good_copy(piece_id)):
-            # Only the chunk's id can tell which of the two is wrong.
-            return encode(*await self._transfers.chunks.stripes.decode(piece_id, []))[slot_of(piece_id)]
-        if theirs:
+        target_hash = await verified_hash(self._cluster, Place(hint.target, piece_id))
+        if target_hash:
+            if is_fragment(piece_id) and target_hash != chunk_id_of(await self._transfers.good_copy(piece_id)):
+                # Only the chunk's id can tell which of the two fragments is wrong, so encode it anew from the chunk.
+                chunk = await self._transfers.chunks.stripes.decode(piece_id, [])
+                return encode(*chunk)[slot_of(piece_id)]
             answer = await self._cluster.call(hint.target, ConfirmReferences(piece_id, hint.upload_id, hint.key))
             if answer.message.states == ["present"]:
                 return None
         return await self._transfers.good_copy(piece_id)
 
     async def _drop_copy(self, hint: Hint) -> None:
-        """Remove the local copy of a record or chunk that other nodes own, once no hint for it is left."""
+        """Remove the local copy of a record or chunk that other nodes own, once no hint for it is left.
+
+        The caller must have the evidence that `_process` describes. A record with a pending write stays. Of a chunk,
+        only this upload's reference is dropped.
+        """
         # Again: the node may have learned the ring since the page began.
         await self._rescue.before_removal()
         owners = self._owners(hint)
@@ -306,8 +360,11 @@ class Handoff:
                 self.strays.note_chunk_dropped(size_bytes)
 
     async def drop_held(self, keys: Sequence[bytes]) -> Sequence[bytes]:
-        """Remove those local records that other nodes own and all of them hold, as they do after a ring change. Return
-        the keys that still need hints."""
+        """Remove the stray records that their owners already have, and return the keys that still need hints.
+
+        A record is removed only if every owner has just confirmed a durable record with the same digest, and neither
+        the ring nor the local record has changed meanwhile. That is the usual case after a ring change.
+        """
         if len(keys) < COMPARED_STRAYS_MIN or self.job.status.is_paused:
             return keys
         try:
@@ -320,17 +377,19 @@ class Handoff:
             if self._cluster.view.version != view.version:
                 return keys
             store = self._store
-            due = [key for key, data in held.items() if data == store.read_record(key) == store.latest_record(key)]
-            if due:
+            removable = [
+                key for key, data in held.items() if data == store.read_record(key) == store.latest_record(key)
+            ]
+            if removable:
                 self._hints.note_handoff()
-                await asyncio.gather(*[store.put_record(key, b"") for key in due])
-                self.strays.note_dropped(sum(len(held[key]) for key in due))
+                await asyncio.gather(*[store.put_record(key, b"") for key in removable])
+                self.strays.note_dropped(sum(len(held[key]) for key in removable))
                 await self.strays.pass_on()
         except DynafsError as error:
             self.job.note(error)
             return keys
-        self.job.status.items += len(due)
-        return sorted(set(keys).difference(due))
+        self.job.status.items += len(removable)
+        return sorted(set(keys).difference(removable))
 
     async def _held_by_owners(self, keys: Sequence[bytes], peers: set[str]) -> dict[bytes, bytes]:
         """Return {key: local record} for those whose owners are all among the peers, and hold the same durably."""
@@ -359,6 +418,7 @@ class Handoff:
         return await self._add_hints(hint, self._cluster.owners(reference.chunk_id))
 
     async def _add_hints(self, template: Hint, owners: Iterable[str]) -> bool:
+        """Store a hint for each owner and return True, unless this node is an owner or already has such a hint."""
         if self._cluster.me in owners or self._hints.has_hint(template, owners):
             return False
         writes = []
