@@ -1,7 +1,8 @@
-"""Leftovers: chunks that a new owner has from before, as strays or from an earlier ring.
+"""Verifies "leftovers": chunks that a node already stores in partitions that it gains in a ring change.
 
-A pull skips every chunk that is here, and the former owner may be switched off afterwards. So these are read first; the
-store quarantines a damaged one, which is then pulled like a missing one.
+They remain from an earlier ring, or were stored for another node. A pull skips every chunk that is already here, and
+the former owner may be switched off afterwards. So these chunks are read first. The store quarantines a damaged one,
+which is then pulled like a missing one.
 """
 
 from collections.abc import AsyncIterator, Sequence
@@ -22,22 +23,24 @@ PAGE_CHUNKS = 64
 
 
 async def verify_leftovers(job: Job, store: Store, view: RingView, node: str) -> bool:
-    """Read this node's chunks in the partitions that it gains. Return False if one was damaged: call it again, since
-    the trees show a quarantine only once it is committed. Raises StoreError."""
+    """Read this node's chunks in the partitions that it gains, and return whether all are intact. Raises StoreError.
+
+    If not, call it again before pulling: the Merkle trees show a quarantine only once it is committed.
+    """
     gained = view.state.gains(node)
     version = b"%d" % view.version
     is_intact = True
     if not gained or store.fact(VERIFIED_FACT) == version:
         return True
-    before = RingView(replace(view.state, step=Step.STABLE, next_ring=None))
-    numbers = {partition: number for number, partition in enumerate(gained)}
+    old_view = RingView(replace(view.state, step=Step.STABLE, next_ring=None))
+    index_of = {partition: number for number, partition in enumerate(gained)}
     done = 0
     job.progress.begin("kept chunks", len(gained))
     async for chunk_id in _chunks_in(store, view, gained):
-        reached = max(numbers[view.partition_of(chunk_id)], done)
+        reached = max(index_of[view.partition_of(chunk_id)], done)
         job.progress.advance(reached - done)
         done = reached
-        if node in before.owners(chunk_id):
+        if node in old_view.owners(chunk_id):
             continue
         await job.step()
         try:
@@ -58,7 +61,8 @@ async def _chunks_in(store: Store, view: RingView, partitions: Sequence[int]) ->
     after = b""
     for partition in partitions:
         # A leaf is the first two bytes of an id.
-        after = max(after, (partition * leaves_per_partition(view.partition_count)).to_bytes(2) + bytes(2))
+        first_leaf = partition * leaves_per_partition(view.partition_count)
+        after = max(after, first_leaf.to_bytes(2) + bytes(2))
         while view.partition_of(after) == partition:
             page = await store.scan_chunks(after, PAGE_CHUNKS)
             for chunk in page:

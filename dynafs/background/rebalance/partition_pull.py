@@ -1,5 +1,8 @@
 """Partition pull: a new owner copies its partitions from their current owners.
 
+The current owners of a partition are its "sources". A "slot" is the position of one fragment in an erasure-coded chunk.
+An epoch identifies the ring that the cluster is moving to.
+
 Every request to a source carries the version of the moving ring. A source with that version rejects writes from nodes
 with an older one (`replica.fence`), so nothing is added behind the pull. `resync.tree_pull` copies the contents, and
 `resync.fill` the fragments of the slots that the node gains.
@@ -46,7 +49,11 @@ class PartitionPull:
         transfers: Transfers,
         stream_with: Callable[[Merge], RecordStream],
     ) -> None:
-        """merge: merges a peer's record into the local one."""
+        """Create the puller, which is reused for all ring changes.
+
+        merge: merges a peer's record into the local one.
+        stream_with: returns a record stream that uses the given merge function.
+        """
         self._stream = stream_with(self._merge_with_room)
         self._jobs = jobs
         self._cluster = cluster
@@ -58,8 +65,9 @@ class PartitionPull:
         self._sources: dict[int, set[str]] = {}
         #: {partition with new slots: whether they have all their fragments}
         self._is_filled: dict[int, bool] = {}
-        #: `Transfers.refusals` before the latest pull, and when the last one ended, if it found no room
+        #: the value of `Transfers.refusals` before the latest pull
         self._refusals = 0
+        #: the loop time at which the last pull ended, if the disk had no room for it
         self._refused_s: float | None = None
 
     @property
@@ -72,8 +80,13 @@ class PartitionPull:
         if epoch != self._epoch:
             return []
         is_copied = {partition: len(sources) >= needed for partition, sources in self._sources.items()}
+        # A partition may need only copies, or only fragments.
         partitions = is_copied | self._is_filled
-        return [one for one in partitions if is_copied.get(one, True) and self._is_filled.get(one, True)]
+        return [
+            partition
+            for partition in partitions
+            if is_copied.get(partition, True) and self._is_filled.get(partition, True)
+        ]
 
     def waits_for_room(self) -> bool:
         """Return whether the disk has refused something of the current change, and still would."""
@@ -92,31 +105,35 @@ class PartitionPull:
             self._sources = {}
             self._refused_s = None
             self._is_filled = dict.fromkeys(view.state.fills(self._cluster.me), False)
-        if self._refused_s is not None and now_s() < self._refused_s + FULL_RETRY_S and self.waits_for_room():
+        was_just_refused = self._refused_s is not None and now_s() < self._refused_s + FULL_RETRY_S
+        if was_just_refused and self.waits_for_room():
             return
         self._refusals = self._transfers.refusals
         await self._pull(view)
         self._refused_s = now_s() if self._transfers.refusals > self._refusals else None
 
     def _merge_with_room(self, key: bytes, data: bytes) -> "asyncio.Future[None]":
-        # Small files are in their records.
+        """Merge a record, but raise StoreFull for a new one that the disk has no room for: it may contain a file."""
         is_new = self._store.reached_mark() and not self._store.read_record(key)
         if is_new and needs_room(decode_record(data).newest, None):
             self._transfers.check_room(file_hash(key))
         return self._merge(key, data)
 
     async def _pull(self, view: RingView) -> None:
+        """Copy records, chunks and fragments once, and note which sources are done."""
         state = view.state
         me = self._cluster.me
         if not await verify_leftovers(self._job, self._store, view, me):
             return
         partitions = state.copy_pulls(me)
         for partition in partitions:
-            mine = self._sources.setdefault(partition, set())
+            finished_sources = self._sources.setdefault(partition, set())
             if me in state.sources(partition):
-                mine.add(me)
+                finished_sources.add(me)
         lacking = {
-            node: [one for one in partitions if node in state.sources(one) and node not in self._sources[one]]
+            node: [
+                number for number in partitions if node in state.sources(number) and node not in self._sources[number]
+            ]
             for node in self._cluster.others
             if self._cluster.is_up(node)
         }
@@ -130,7 +147,8 @@ class PartitionPull:
         for node, done in complete.items():
             for partition in done:
                 self._sources[partition].add(node)
-        for node, error in (pull.errors | await self._fill(view)).items():
+        errors = pull.errors | await self._fill(view)
+        for node, error in errors.items():
             if isinstance(error, PeerRefused) and error.remote_code == RingBehind.code:
                 await self._send_ring(node, state)
 
@@ -141,7 +159,8 @@ class PartitionPull:
             return {}
         fill = Fill(self._job, self._cluster, self._store, self._transfers, view.version)
         with suppress(RingChanged):
-            self._is_filled |= dict.fromkeys(unfilled - await fill.run(unfilled), True)
+            incomplete = await fill.run(unfilled)
+            self._is_filled |= dict.fromkeys(unfilled - incomplete, True)
         return fill.errors
 
     async def _send_ring(self, node: str, state: RingState) -> None:

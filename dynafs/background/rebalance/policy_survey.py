@@ -1,4 +1,8 @@
-"""Policy survey: the quorums that buckets use, for operations that affect all buckets."""
+"""Collects the quorum policies of all buckets, for operations that must be safe for each of them, like ring changes.
+
+A policy is "strong" unless it `is_available`, that is, uses a sloppy quorum. Its `sources` is the number of owners that
+a node must copy a partition from to be sure to get every acknowledged write.
+"""
 
 from collections.abc import Collection, Mapping
 from contextlib import suppress
@@ -16,8 +20,12 @@ PAGE_BUCKETS = 256
 
 
 class QuorumsInUse(NamedTuple):
-    """The quorums of the cluster's own records and of all buckets. The numbers are those of the strong ones, and n is
-    that of the ring in question. made_without: {bucket: members that are away, and have none of its records}."""
+    """The quorum policies of a cluster. In the methods, `n` is a ring's replica count, and `serving` the usable nodes.
+
+    default: the policy of the cluster's own records.
+    buckets: {bucket: its policy}.
+    made_without: {bucket: the members that are away, and have none of its records}.
+    """
 
     default: QuorumPolicy
     buckets: Mapping[str, QuorumPolicy]
@@ -26,18 +34,28 @@ class QuorumsInUse(NamedTuple):
     @property
     def policies(self) -> list[QuorumPolicy]:
         """The different strong quorums."""
-        return [one for one in dict.fromkeys((self.default, *self.buckets.values())) if not one.is_available]
+        distinct = dict.fromkeys((self.default, *self.buckets.values()))
+        return [policy for policy in distinct if not policy.is_available]
 
     def sources(self, n: int, away: frozenset[str] = frozenset()) -> int:
-        """Return how many owners a pull must copy from. They also meet the majority that has made the last pull.
-        away: owners of the partition that are away."""
-        strong = (item for item in (("", self.default), *self.buckets.items()) if not item[1].is_available)
-        return max(one.at(n).sources - len(away.intersection(self.made_without.get(name, ()))) for name, one in strong)
+        """Return how many owners a pull must copy from, under the most demanding strong policy.
+
+        That many also overlap the majority that made the previous pull.
+
+        away: the owners of the partition that are away.
+        """
+        counts = []
+        for name, policy in (("", self.default), *self.buckets.items()):
+            if not policy.is_available:
+                without_records = away.intersection(self.made_without.get(name, ()))
+                counts.append(policy.at(n).sources - len(without_records))
+        return max(counts)
 
     def sources_by_partition(self, ring: Ring) -> list[int]:
         """Return the `sources` of each partition."""
         away = frozenset[str]().union(*self.made_without.values())
-        needed = {some: self.sources(ring.n, some) for some in {away & owners for owners in ring.owner_sets}}
+        away_sets = {away & owners for owners in ring.owner_sets}
+        needed = {away_owners: self.sources(ring.n, away_owners) for away_owners in away_sets}
         return [needed[away.intersection(owners)] for owners in ring.owners]
 
     def unmet_sources(self, ring: Ring, serving: Collection[str]) -> int:
@@ -48,17 +66,19 @@ class QuorumsInUse(NamedTuple):
 
     def needed(self, n: int) -> int:
         """Return the most owners that any read or write needs."""
-        return max(one.at(n).needed for one in self.policies)
+        return max(policy.at(n).needed for policy in self.policies)
 
     def stopped(self, ring: Ring, serving: Collection[str]) -> list[str]:
         """Return the strong buckets whose reads or writes need more than these nodes."""
         left = fewest_owners(ring.owner_sets, frozenset(serving))
-        return [name for name, one in self.buckets.items() if not one.is_available and one.at(ring.n).needed > left]
+        return [
+            name for name, policy in self.buckets.items() if not policy.is_available and policy.at(ring.n).needed > left
+        ]
 
     def at_risk(self, ring: Ring, serving: Collection[str]) -> list[str]:
         """Return the buckets in which these nodes may lack an acknowledged write."""
         left = {name: fewest_owners(ring.owner_sets, away.union(serving)) for name, away in self.made_without.items()}
-        return [name for name, one in self.buckets.items() if one.at(ring.n).sources > left[name]]
+        return [name for name, policy in self.buckets.items() if policy.at(ring.n).sources > left[name]]
 
 
 class PolicySurvey:
@@ -82,15 +102,16 @@ class PolicySurvey:
             return await self._by_bucket(QuorumPolicy(own.n, own.sources, 1, is_exact=True))
 
     async def _by_bucket(self, quorum: QuorumPolicy) -> dict[str, QuorumPolicy]:
-        found = {}
+        """List the buckets with the given quorum, and return {bucket: its own quorum}."""
+        policies = {}
         after = b""
         while True:
             page = await self._lister.page("", "", "", after, PAGE_BUCKETS, quorum)
             for name, _ in page.files:
                 with suppress(NotFound):  # deleted since the page was read
-                    found[name] = self._buckets.quorum(await self._buckets.find(name))
+                    policies[name] = self._buckets.quorum(await self._buckets.find(name))
             if page.after is None:
-                return found
+                return policies
             after = page.after
 
     async def in_use(self) -> QuorumsInUse:
@@ -99,7 +120,7 @@ class PolicySurvey:
         return QuorumsInUse(self.default, buckets, {name: self._buckets.made_without(name) for name in buckets})
 
     async def in_use_or_default(self) -> QuorumsInUse:
-        """Return the same, or the cluster's default if buckets cannot be read: too few nodes are up for it then."""
+        """Return all quorums, or only the cluster's default if too few nodes are up to read the buckets."""
         try:
             return await self.in_use()
         except ReadQuorumLost:

@@ -1,5 +1,9 @@
 """Promises from before a ring change, which must not lead to a write after it.
 
+Conditional writes use Paxos. An owner's "promise" is the stamp below which it refuses writes of a file. It is open
+while no version has reached that stamp. To "decide" a file is to run a Paxos round that keeps its current value, after
+which no older proposal can take effect.
+
 Problem: a conditional write has the promises of owners that the next ring may not have. Another version, which these
 owners had promised to refuse, could be copied to enough new owners to be read; a node that was away and has accepted
 the conditional write would then bring that to light.
@@ -51,8 +55,10 @@ class PromiseSettlement:
         self._buckets = buckets
 
     async def settle(self, view: RingView) -> None:
-        """Decide the files about which this node has open promises, once for each state of the ring; then others may
-        copy from it. Raises DynafsError; the next call begins again."""
+        """Decide the files with open promises, so that other nodes may copy from this one.
+
+        This happens once for each ring version. Raises DynafsError; the next call begins again.
+        """
         if self._promises.is_settled(view.version):
             return
         if view.state.is_recovery:
@@ -67,14 +73,14 @@ class PromiseSettlement:
         self._promises.note_settled(view.version)
 
     def _is_open(self, key: bytes, view: RingView) -> bool:
-        """Return whether a conditional write that this node promised to wait for may still take effect, and the file
-        gets other owners."""
+        """Return whether a file gets other owners, and a write that this node has promised may still take effect."""
         if len(view.writers(file_hash(key))) == 1:
             return False
         newest = stored_record(self._store.latest_record(key)).newest
         return newest is None or newest.stamp < self._promises.of(key)
 
     async def _decide(self, key: bytes) -> None:
+        """Run a Paxos round for a file, unless its promise can no longer lead to a write."""
         name = FileName.from_key(key)
         try:
             policy = await self._buckets.quorum_of(name)

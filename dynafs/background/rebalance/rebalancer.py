@@ -1,5 +1,9 @@
 """Rebalancing: moves one node, and the cluster, towards the next ring.
 
+A ring change has three steps: MOVING, in which new owners copy ("pull") their partitions; SWITCHED, in which the new
+ring is in use but not all nodes may know it; and STABLE. The members agree on each step by consensus, and
+`RingRegister` holds this node's state in that consensus.
+
 Every node gets the current ring state from replies to its calls, and asks for it at an interval. While the ring moves,
 each node pulls the partitions that it will own. The first node that is up checks whether the conditions of
 `ring.transition` for the next step hold, and proposes it. If two nodes believe that they are the first, no harm is
@@ -83,10 +87,11 @@ class Rebalancer:
         return Answer(Pulled(), packed(done, self._cluster.view.partition_count))
 
     async def _work(self, job: Job) -> None:
+        """Learn the current ring state from peers, and do what it requires of this node."""
         nodes = [node for node in self._cluster.others if self._cluster.is_up(node)]
         if self._register.stored is not self._register.state:
             job.run_soon(STORE_RETRY_S)
-        asked = self._in_turn(nodes) if self.has_asked else nodes
+        asked = self._next_peers_to_ask(nodes) if self.has_asked else nodes
         self.has_asked |= await self._consensus.catch_up(asked) > 0
         if not self.has_asked:
             job.run_soon(MOVING_INTERVAL_S)
@@ -94,6 +99,14 @@ class Rebalancer:
         if self._consensus.is_split:
             job.run_soon(MOVING_INTERVAL_S)
             return
+        await self._settle_register(job, nodes)
+        await self._follow_ring(job)
+
+    async def _settle_register(self, job: Job, nodes: list[str]) -> None:
+        """Propose what the cluster has yet to agree on, and recover a lost register from `nodes`.
+
+        Each step schedules the next run first, so that it is retried soon if it raises.
+        """
         if (pending := self._register.pending) is not None:
             # The node that proposed it may have crashed before it announced the result.
             job.run_soon(MOVING_INTERVAL_S)
@@ -105,11 +118,15 @@ class Rebalancer:
         if not self._register.is_reliable:
             job.run_soon(MOVING_INTERVAL_S)
             await self._consensus.recover(nodes)
-        if self._register.unmet != (state := self._register.state).unmet and state.descent:
+        state = self._register.state
+        if self._register.unmet != state.unmet and state.descent:
             # Else the cluster would go on counting as a guess.
             job.run_soon(MOVING_INTERVAL_S)
             with suppress(RingChanged):
                 await self._consensus.propose(state.renewed())
+
+    async def _follow_ring(self, job: Job) -> None:
+        """Do this node's part in the current step of the ring."""
         view = self._cluster.view
         if view.state.step is Step.STABLE:
             if self._register.is_abstaining:
@@ -122,10 +139,11 @@ class Rebalancer:
         if view.state.step is Step.MOVING:
             await self._promises.settle(view)
             await self._puller.pull(view)
-        if next((node for node in view.nodes if self._cluster.is_up(node)), None) == self._cluster.me:
-            await self._drive(view)
+        leader = next((node for node in view.nodes if self._cluster.is_up(node)), None)
+        if leader == self._cluster.me:
+            await self._propose_next_step(view)
 
-    def _in_turn(self, nodes: list[str]) -> list[str]:
+    def _next_peers_to_ask(self, nodes: list[str]) -> list[str]:
         """Return the peers for this run. Each node starts after its own name, so that all are asked equally often."""
         if len(nodes) <= ASKED_MAX:
             return nodes
@@ -133,7 +151,7 @@ class Rebalancer:
         self._last_asked = asked[-1]
         return asked
 
-    async def _drive(self, view: RingView) -> None:
+    async def _propose_next_step(self, view: RingView) -> None:
         """Propose the next step if its conditions hold. Raises DynafsError."""
         r_min, needed = await self._quorums(view.state)
         if view.state.step is Step.MOVING:
@@ -154,8 +172,8 @@ class Rebalancer:
         pulled = await self._pulled(view, needed)
         done = {(partition, node) for node, partitions in pulled.items() for partition in partitions}
         up = [node for node in view.nodes if self._cluster.is_up(node)]
-        is_all = all(len(pulled.get(node, ())) >= len(view.state.pulls(node)) for node in up)
-        return is_all and view.state.is_pulled(done, r_min)
+        have_all_finished = all(len(pulled.get(node, ())) >= len(view.state.pulls(node)) for node in up)
+        return have_all_finished and view.state.is_pulled(done, r_min)
 
     async def progress(self, view: RingView) -> dict[str, list[int]]:
         """Return {new owner: partitions that it has pulled completely}, without nodes that do not answer. Raises
@@ -164,8 +182,11 @@ class Rebalancer:
         return await self._pulled(view, needed)
 
     async def _quorums(self, state: RingState) -> tuple[int, list[int]]:
-        """Return the fewest owners that anyone asks in the ring that the next step counts, and the sources that a pull
-        of each partition needs."""
+        """Return the two thresholds for the next step, `r_min` and `needed`.
+
+        `r_min` is the fewest owners that any read or pull asks, in the ring that the step depends on. `needed` lists
+        for each partition how many owners a pull must copy it from.
+        """
         if state.is_recovery:
             # The policies may be unreadable, so assume the most demanding ones.
             return 1, [len(state.voters)] * state.ring.partition_count
@@ -177,7 +198,7 @@ class Rebalancer:
         else:
             n = state.ring.n
             fewest = majority_of(n)
-        older = [one.at(n).r for one in quorums.policies if older_members(self._cluster, one.at(n))]
+        older = [policy.at(n).r for policy in quorums.policies if older_members(self._cluster, policy.at(n))]
         return min([fewest, *older]), quorums.sources_by_partition(state.ring)
 
     async def _pulled(self, view: RingView, needed: list[int]) -> dict[str, list[int]]:
@@ -185,14 +206,13 @@ class Rebalancer:
         nodes = [member.node for member in view.ring.members]
         pulled: dict[str, list[int]] = {}
         for count in sorted(set(needed)):
+            partitions = [partition for partition, sources in enumerate(needed) if sources == count]
             asked = await self._cluster.ask_all(nodes, ReadPulled(view.ring.epoch, count))
             for error in asked.failures.values():
                 self.job.note(error)
             for node, answer in asked.replies.items():
                 done = set(unpacked(bytes(answer.body)))
-                pulled.setdefault(node, []).extend(
-                    one for one, its in enumerate(needed) if its == count and one in done
-                )
+                pulled.setdefault(node, []).extend(partition for partition in partitions if partition in done)
         return pulled
 
     async def _up_to_date(self, state: RingState) -> list[str]:
