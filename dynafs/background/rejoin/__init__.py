@@ -1,9 +1,16 @@
 """Members that come back: a node that was out, rolled back or removed must not bring deleted data back.
 
-A returning member searches for the records that differ at another owner. The search compares each partition with one
-other owner by the hash trees, and prefers an owner that does not refill. It reads the 1,024 branch sums, and on both
-nodes 72 sums and one leaf for each change. A leaf has about 150 records at ten million objects. `tools/dev bench
-return` measures it.
+- `returning` takes a member that was marked out through the steps of its return.
+- `return_review` withdraws the failed writes that only this member has, where they would do harm.
+- `unconfirmed_records` searches for the records to review: those that differ at another owner.
+- `zombies` removes deleted files from a disk that was restored from a snapshot.
+- `former_records` checks the records that a removed node sends.
+- `stray_survey` finds the members that must be asked before a tombstone is removed.
+
+The cost of a return follows what has changed. The search compares each partition with one other owner by the Merkle
+trees, and prefers an owner that is not refilling a lost disk. It reads the 1,024 branch sums, and on both nodes 72 sums
+and one leaf for each change. A leaf has about 150 records at ten million objects. `tools/dev bench return` measures it.
+These are its special cases:
 
 - If the member holds a partition that it does not own, or is vacated, the search compares it like any other. Ranges in
   which it has no record are skipped.

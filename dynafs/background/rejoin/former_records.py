@@ -1,5 +1,8 @@
 """Records from a node outside the ring: a former member must bring nothing deleted back.
 
+A tombstone is the version that marks a file as deleted. It is "reaped" (removed) after a grace period, and from then on
+nothing shows that an older version was deleted. A record's "context" lists the writes that it has seen.
+
 Problem: tombstones and the deletion of a bucket wait for members only. A node that was removed can return at any time
 with records that no tombstone covers any more. But it may also have the only copy of a write.
 
@@ -37,7 +40,7 @@ class FormerRecords:
         clock: Clock,
         settings: Settings,
     ) -> None:
-        """policy: quorum of the records of buckets."""
+        """Create the checker. `policy` is the quorum for reading the records of buckets."""
         self._store = store
         self._disk = disk
         self._fence = fence
@@ -48,14 +51,17 @@ class FormerRecords:
         self._skew_ms = settings.cluster.max_clock_skew_ms
 
     async def check(self, key: bytes, incoming: Record) -> None:
-        """Return if the record may be merged at once. Raises RingOutdated if it must never be, else ReadQuorumLost,
-        ReplicaIncomplete, StoreError."""
+        """Check that a record from outside the ring is safe to merge. The caller must then merge it at once.
+
+        Raises RingOutdated if it must never be merged. Raises ReadQuorumLost, ReplicaIncomplete or StoreError if that
+        cannot be decided now.
+        """
         is_new = not self._held(key).absorbs(incoming)
         if is_new and await self._is_from_deleted_bucket(FileName.from_key(key).file, incoming.newest):
             raise RingOutdated("the sender is no member of the ring, and the bucket was deleted since")
         # Other owners may have reaped more than this one, and the grace may have been shorter.
         reaped_ms = max(self._clock.wall_ms() - self._grace_ms, self._disk.reaped_ms or 0)
-        # Tombstones too: an old one would make the record look as if it had never been removed.
+        # Tombstones are checked too: an old one would make the record look as if it had never been removed.
         held = self._held(key)
         if any(may_be_deleted(version, held, reaped_ms) for version in incoming.versions):
             self._fence.check_held(key)
@@ -65,12 +71,15 @@ class FormerRecords:
         return stored_record(self._store.latest_record(key))
 
     async def _is_from_deleted_bucket(self, name: FileName, version: Version | None) -> bool:
-        """Return whether a version is older than the deletion or the creation of its bucket. No member has seen it
-        then, so it has no tombstone."""
+        """Return whether a version's bucket is deleted, or was created after the version.
+
+        No member saw such a version when the bucket was deleted, so it has no tombstone.
+        """
         if version is None or not name.bucket or name.bucket in SYSTEM_BUCKETS:
             return False
         now_ms = self._clock.wall_ms()
-        if version.stamp.wall_ms + self._skew_ms >= now_ms or version.lock.outlasts(now_ms):
+        is_recent = version.stamp.wall_ms + self._skew_ms >= now_ms
+        if is_recent or version.lock.outlasts(now_ms):
             return False
         bucket = (await self._records.read(FileName.of_bucket(name.bucket).key, self._policy)).newest
         return bucket is not None and (not bucket.is_file or predates(version, bucket, now_ms, self._skew_ms))

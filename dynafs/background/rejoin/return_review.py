@@ -1,5 +1,10 @@
 """The review: a member that was out goes through its records before anyone may read them.
 
+To "withdraw" a version is to remove this node's record of its file, and an "objection" is a reason to do so. To "set
+the store aside" is to keep a copy that an operator can export. A versioned file has a "head", the record of its current
+version, and a "row" for each older one. Heads may "fork" if a majority of owners lose their disks and write a new
+history (`replica.forked_heads`).
+
 Problem: a write that failed may have reached this node alone. While the node was out, the others may have collected its
 chunks, deleted its bucket, or begun to keep the file's history. It would replace a good version by an unreadable one,
 bring a file into a deleted bucket, or overwrite a locked one.
@@ -79,8 +84,12 @@ BUCKET_DELETED = "its bucket was deleted"
 
 
 class ReviewServices(NamedTuple):
-    """What a review uses. merge: merges a peer's record into the local one, also on a full disk. set_aside:
-    keeps the whole store for an export. expect_forks: see `replica.forked_heads`."""
+    """The parts of a node that a review uses.
+
+    merge: merges a peer's record into the local one, even on a full disk.
+    set_aside: keeps a copy of the whole store for an export.
+    expect_forks: tells `replica.forked_heads` that heads may have forked.
+    """
 
     cluster: Cluster
     consensus: RingConsensus
@@ -100,7 +109,12 @@ class ReviewServices(NamedTuple):
 
 
 class _Others(NamedTuple):
-    """The other owners of a key. record: merged from those that replied. failures: {node: code} of the rest."""
+    """What the other owners of a key have answered.
+
+    record: the merge of their records.
+    replied: the owners that returned theirs.
+    failures: {node: error code} for the rest.
+    """
 
     record: Record
     replied: list[str]
@@ -113,8 +127,12 @@ class _Others(NamedTuple):
 
 
 class _Objection(NamedTuple):
-    """Why a version must not come back. is_harmful: it would destroy a version that the other owners hold.
-    is_void: its bucket or its chunks are gone. is_unsure: it may have been acknowledged all the same."""
+    """A reason why a version must not come back.
+
+    is_harmful: it would destroy a version that the other owners hold.
+    is_void: its bucket or its chunks are gone.
+    is_unsure: it may have been acknowledged even if no other owner has it.
+    """
 
     reason: str
     is_harmful: bool = False
@@ -124,12 +142,14 @@ class _Objection(NamedTuple):
 
 async def _statuses(cluster: Cluster, nodes: Sequence[str]) -> list[NodeStatus]:
     answers = await gather_bounded((cluster.call(node, AskStatus()) for node in nodes), len(nodes))
-    return [one.message for one in answers]
+    return [answer.message for answer in answers]
 
 
 async def lost_in_fork(cluster: Cluster, disk: DiskHistory, peers: Sequence[str]) -> int:
-    """Return how many nodes have lost their disks since this one was last used; 0 if they are too few to have changed
-    the heads of versioned files without it. Raises DynafsError."""
+    """Return how many nodes have lost their disks since this one was last used. Raises DynafsError.
+
+    Returns 0 if they are too few to have changed the heads of versioned files without this node.
+    """
     if not cluster.view.state.has_history:
         return 0
     absence = cluster.view.state.away.get(cluster.me)
@@ -158,17 +178,20 @@ class ReturnReview:
         self._may_have_forked = False
 
     async def run(self, job: Job | None = None) -> None:
-        """Review the records that differ at another owner, or after a fork at any, whether this node owns them or not.
-        Raises DynafsError; the next call resumes."""
+        """Review the local records, owned or not, that differ at another owner. After a fork, all owners are compared.
+
+        Raises DynafsError; the next call resumes.
+        """
         cluster = self._cluster
         peers = [node for node in cluster.others if cluster.is_up(node) and node not in cluster.view.away]
-        told = await self._services.consensus.tell(peers)
-        if not self._may_have_forked and (lost := await lost_in_fork(cluster, self._services.disk, told)):
-            if lost >= cluster.view.n:
+        informed_peers = await self._services.consensus.tell(peers)
+        lost_disks = 0 if self._may_have_forked else await lost_in_fork(cluster, self._services.disk, informed_peers)
+        if lost_disks:
+            if lost_disks >= cluster.view.n:
                 self._services.disk.note_total_loss()
             await self._services.expect_forks()
             self._may_have_forked = True
-        await self._unconfirmed.run(told, partial(self._review_all, job), job, asks_all=self._may_have_forked)
+        await self._unconfirmed.run(informed_peers, partial(self._review_all, job), job, asks_all=self._may_have_forked)
 
     async def _review_all(self, job: Job | None, keys: Sequence[bytes]) -> None:
         await load_rows(self._store.load_records, keys)
@@ -191,16 +214,17 @@ class ReturnReview:
         failures = asked.codes
         others = _Others(record, replied, failures)
         readers = view.readers(file_hash(key))
-        r = self._services.buckets.own_quorum.at(len(readers)).readers
+        read_quorum = self._services.buckets.own_quorum.at(len(readers)).readers
         # An owner that refills may be waiting for this node, but says nothing about what a silent one has.
         count = len(replied) if others.silent else len(replied) + len(failures)
         if self._cluster.me in readers:
             count += 1
-        if count < r:
-            raise ReadQuorumLost(r, replied, failures)
+        if count < read_quorum:
+            raise ReadQuorumLost(read_quorum, replied, failures)
         return others
 
     async def _review(self, key: bytes) -> None:
+        """Merge the other owners' record into the local one, and check each version that only this node has."""
         others = await self._ask_others(key)
         try:
             if self._may_have_forked:
@@ -216,7 +240,9 @@ class ReturnReview:
         except StoreCorrupt:
             return  # it cannot spread, and the store has logged it
         judged = self._store.latest_record(key)
-        for version in (one for one in held.versions if one.stamp not in others.record.stamps):
+        for version in held.versions:
+            if version.stamp in others.record.stamps:
+                continue
             if objection := await self._objection(key, version, own, others):
                 await self._withdraw(key, judged, others, objection, version.stamp.time)
                 return
@@ -226,7 +252,8 @@ class ReturnReview:
 
     async def _withdraw_rival(self, key: bytes, others: _Others) -> None:
         """Where an unversioned write meets a head with history, judge this node's side before a merge keeps both."""
-        own = stored_record(judged := self._store.latest_record(key))
+        judged = self._store.latest_record(key)
+        own = stored_record(judged)
         if own.rejects_unversioned(others.record) or others.record.rejects_unversioned(own):
             version = own.versions[0]
             if objection := await self._objection(key, version, own, others):
@@ -248,12 +275,19 @@ class ReturnReview:
             self._services.merge(*row).add_done_callback(note_failure)
 
     async def _take(self, key: bytes, record: Record) -> None:
+        """Merge the other owners' record into the local one, durably."""
         if record.versions and (stored := merge_pulled(self._services.merge, "", key, encode_record(record))):
             await stored
 
     async def _withdraw(self, key: bytes, judged: bytes, others: _Others, objection: _Objection, time: int) -> None:
-        """Remove the local record, unless it may be a last copy. Anti-entropy brings that of the other owners.
+        """Remove the local record if the evidence allows it. Anti-entropy then brings that of the other owners.
 
+        The caller has found a version that `others` lack. Every other owner that is not away must have answered or be
+        refilling, else this raises ReadQuorumLost. An owner "confirms" if it has lost no disk since the version was
+        written. The record is removed only if all confirm, if the version is harmful, or if it is void and at least
+        one confirms. Unless all confirm, the store is set aside first.
+
+        judged: the encoded record that the objection is about. If it has changed since, it is reviewed again.
         time: the hybrid time of the version in question.
         """
         if others.silent:
@@ -263,7 +297,7 @@ class ReturnReview:
         is_confirmed = not others.failures and confirming == others.replied
         if not (is_confirmed or objection.is_harmful or (objection.is_void and confirming)):
             return
-        is_locked = any(one.lock.is_set for one in stored_record(judged).versions)
+        is_locked = any(version.lock.is_set for version in stored_record(judged).versions)
         is_certain = is_confirmed and not objection.is_unsure and not self._may_have_forked
         if is_locked and objection.reason == BUCKET_DELETED and not is_certain:
             return
@@ -301,15 +335,14 @@ class ReturnReview:
             may_hide_writes = buckets.quorum(state.policy).may_hide_writes(buckets.own_quorum, self._cluster.view.n)
             if predates(version, bucket, self._services.clock.wall_ms(), skew_ms):
                 # A bucket that was made under a wrong clock looks younger than its files, too.
-                return (
-                    None
-                    if is_reapable(version)
-                    else _Objection(BUCKET_DELETED, is_void=True, is_unsure=may_hide_writes)
-                )
+                objection = _Objection(BUCKET_DELETED, is_void=True, is_unsure=may_hide_writes)
+                return None if is_reapable(version) else objection
             if may_hide_writes:
                 return None
-            # This node's clock may have been behind the floor. But beside a lost disk, the version may be a good one.
-            margin = 0 if others.failures != others.silent else hybrid_time(skew_ms)
+            # The floor is the time from which the bucket keeps history, and this node's clock may have been behind it.
+            # But if an owner has lost its disk, the version may be a good one, so no margin is added.
+            is_owner_refilling = others.failures != others.silent
+            margin = 0 if is_owner_refilling else hybrid_time(skew_ms)
             is_late = version.stamp.time + margin > state.versioning.floor
             if state.versioning.is_versioned and version.history is None and not name.is_row and is_late:
                 has_history = theirs is not None and theirs.history is not None
@@ -323,38 +356,41 @@ class ReturnReview:
         return await self._objection_to_chunks(key, version, others)
 
     async def _objection_to_chunks(self, key: bytes, version: Version, others: _Others) -> _Objection | None:
+        """Protect a version's chunks from garbage collection. Return an objection if they are gone or do not fit."""
         try:
             if await self._claim(key, version):
                 return None
         except WriteQuorumLost as error:
-            # Beside a lost disk, the version may be a good one, and worth the wait.
+            # If an owner has lost its disk, the version may be a good one, so the review waits for room.
             if others.failures or StoreFull.code not in error.failures.values():
                 raise
             return _Objection("the other replica nodes have no room for its chunks")
         return _Objection("its chunks were collected", is_harmful=bool(others.record.files), is_void=True)
 
     async def _bucket(self, name: str) -> Version | None:
-        """Return the record of a bucket, which may be a tombstone; None if too few owners know. Raises DynafsError
-        while it is being changed."""
+        """Return the newest version of a bucket's record, which may be a tombstone, or None if too few owners know.
+
+        Raises DynafsError while the bucket is being deleted or its versioning is being switched.
+        """
         key = FileName.of_bucket(name).key
         services = self._services
         view = self._cluster.view
         others = await self._ask_others(key)
-        r = services.buckets.own_quorum.at(view.n).readers
+        read_quorum = services.buckets.own_quorum.at(view.n).readers
         record = others.record
         count = len(others.replied)
-        if count < r and self._cluster.me in view.readers(file_hash(key)):
+        if count < read_quorum and self._cluster.me in view.readers(file_hash(key)):
             record = merge_records(key, record, stored_record(self._store.latest_record(key)))
             count += 1
-        if (version := record.newest) is None or count < r:
+        if (version := record.newest) is None or count < read_quorum:
             return None
         if not version.is_file:
             return version
         state = services.buckets.state_of(version)
         # If their quorum needs an owner that refills from this node, such a change can only fail.
-        can_end = len(others.replied) + len(others.silent) >= r
+        can_end = len(others.replied) + len(others.silent) >= read_quorum
         if (state.is_closing or state.versioning.switch_id) and can_end:
-            # It began without this node. If it was given up, these end it.
+            # The change began without this node. If it was abandoned, these two calls end it.
             await services.buckets.check_open(name, state)
             await services.modes.settled(name)
             raise BucketClosing(name)

@@ -1,4 +1,15 @@
-"""The return of a member that was out: from learning it, through the review, to being in again."""
+"""The job `return`: brings a member back into service after the cluster has marked it out.
+
+A member is "out" when the others have stopped waiting for it, and "away" from then until its return is complete. When
+it learns this, it takes four steps:
+1. It marks itself as returning in the ring state.
+2. It reviews its records (`return_review`).
+3. It waits until no copy that it sent earlier can still arrive.
+4. It marks itself as in.
+
+A member is "vacated" if its partitions were given to other nodes meanwhile. A later ring change, the "change back",
+returns them to it.
+"""
 
 import asyncio
 import math
@@ -43,7 +54,7 @@ class Return:
         self._began_s = -math.inf
 
     def wake(self) -> None:
-        """Follow the current ring state."""
+        """React to the ring state: schedule the return if this node is away, and hold or release HELD_JOBS."""
         view = self._cluster.view
         me = self._cluster.me
         now_s = self._cluster.loop.time()
@@ -58,6 +69,7 @@ class Return:
             self.job.run_soon(left_s)
 
     async def _work(self, job: Job) -> None:
+        """Take the steps of a return. If one raises, the job runs again after RETRY_S."""
         cluster = self._cluster
         me = self._cluster.me
         if me not in cluster.view.away:
@@ -68,7 +80,7 @@ class Return:
         job.run_soon(RETRY_S)
         await cluster.catch_up([node for node in cluster.others if cluster.is_up(node)])
         if me in cluster.view.out:
-            # They may follow settings from before the absence.
+            # Let the commits in progress end: they may follow settings from before the absence.
             await self._gate.drain(None)
             await self._consensus.amend(self._returning)
         if (absence := cluster.view.state.away.get(me)) is None:
@@ -86,20 +98,23 @@ class Return:
         log.info("node.returned")
 
     async def _wait_for_copies(self, job: Job) -> None:
-        """A copy that was sent before must not arrive when the peers take records from this node again."""
+        """Wait until no copy sent before the review can still arrive, since peers will accept them again."""
         left_s = self._began_s + self._cluster.limits.delivered_s - self._cluster.loop.time()
         job.progress.begin("wait", left_s)
         while left_s > 0:
-            await asyncio.sleep(pause_s := min(left_s, SAMPLE_INTERVAL_S))
+            pause_s = min(left_s, SAMPLE_INTERVAL_S)
+            await asyncio.sleep(pause_s)
             job.progress.advance(pause_s)
             left_s -= pause_s
 
     def _returning(self, state: RingState) -> RingState:
+        """Return the state with this node marked as returning. Raises RingChanged if it is not out."""
         if self._cluster.me not in state.out:
             raise RingChanged(state.version)
         return returning(state, self._cluster.me)
 
     def _taken_in(self, state: RingState) -> RingState:
+        """Return the state with this node in again. Raises RingChanged unless the review was for this absence."""
         if state.away.get(self._cluster.me) != self._absence or not self._absence.returning_at:
             raise RingChanged(state.version)
         return taken_in(state, self._cluster.me)

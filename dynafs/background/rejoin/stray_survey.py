@@ -1,5 +1,7 @@
 """Which members hold records of this node's partitions although the ring sends them none?
 
+Such records are called "strays". The first owner of a partition needs the answer before it removes tombstones.
+
 Problem: a tombstone may go only if no node but the owners has a record of its file. An earlier ring may have left one
 on any member, but asking all of them about each tombstone makes every node look up every delete in the cluster.
 
@@ -37,8 +39,10 @@ class StraySurvey:
         self._holders: dict[int, list[str]] = {}
 
     async def holders(self, view: RingView) -> dict[int, list[str]]:
-        """Return {partition: its owners, fallbacks, and the members that may have strays} for a stable ring. Raises
-        DynafsError if a member does not answer or has another ring."""
+        """Return {partition: its owners, fallbacks, and the members that may have strays} for a stable ring.
+
+        Raises DynafsError if a member does not answer or has another ring.
+        """
         now_s = self._cluster.loop.time()
         if view is not self._view or now_s >= self._until_s:
             self._holders = await self._survey(view)
@@ -47,11 +51,14 @@ class StraySurvey:
         return self._holders
 
     async def _survey(self, view: RingView) -> dict[int, list[str]]:
-        first = [one for one, owners in enumerate(view.ring.owners) if owners[0] == self._cluster.me]
-        holders = {one: list(view.owners_and_fallbacks_of(one)) for one in first}
+        """Compute `holders` by asking each member about the partitions of which it should have no records."""
+        own_partitions = [
+            partition for partition, owners in enumerate(view.ring.owners) if owners[0] == self._cluster.me
+        ]
+        holders = {partition: list(view.owners_and_fallbacks_of(partition)) for partition in own_partitions}
 
         async def ask(node: str) -> None:
-            foreign = [one for one in first if node not in holders[one]]
+            foreign = [partition for partition in own_partitions if node not in holders[partition]]
             for start in range(0, len(foreign), ROWS_MAX):
                 for partition in await self._not_empty(node, foreign[start : start + ROWS_MAX], view):
                     holders[partition].append(node)
@@ -62,6 +69,7 @@ class StraySurvey:
         return holders
 
     async def _check_rings(self, view: RingView) -> None:
+        """Raise DynafsError unless all members are up and have this ring."""
         others = self._cluster.others
         if down := [node for node in others if not self._cluster.is_up(node)]:
             raise PeerUnreachable(down[0], "it is down")
@@ -72,7 +80,8 @@ class StraySurvey:
                 raise RingChanged(answer.message.version)
 
     async def _not_empty(self, node: str, partitions: list[int], view: RingView) -> list[int]:
+        """Return the partitions in which a node has records, by comparing its Merkle tree with an empty one."""
         span = leaves_per_partition(view.partition_count)
-        empty = msgspec.msgpack.encode([((one * span).to_bytes(2, "big"), bytes(SUM_SIZE_BYTES)) for one in partitions])
-        answer = await self._cluster.call(node, CompareTrees(RECORDS, span), empty)
+        empty_sums = [((partition * span).to_bytes(2, "big"), bytes(SUM_SIZE_BYTES)) for partition in partitions]
+        answer = await self._cluster.call(node, CompareTrees(RECORDS, span), msgspec.msgpack.encode(empty_sums))
         return [partitions[row] for row in answer.message.rows if 0 <= row < len(partitions)]

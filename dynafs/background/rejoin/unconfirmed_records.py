@@ -1,5 +1,8 @@
 """The search for this node's records that another owner does not have in the same form, on a durable disk.
 
+Such a record is "unconfirmed". The search normally descends the Merkle trees (`anti_entropy.tree_descent`), comparing
+the "sums" (combined hashes) of ever smaller ranges of leaves. Where trees cannot be used, it scans all records.
+
 Problem: a member that returns, and a disk that went back in time, must look at each such record. Comparing all records
 takes hours in a large store, however few have changed.
 
@@ -16,7 +19,7 @@ from functools import partial
 
 import msgspec
 
-from dynafs.background.anti_entropy.tree_comparison import BATCH_ROWS, PAGE_RANGES, Rows, TreeReader
+from dynafs.background.anti_entropy.tree_comparison import BATCH_ROWS, PAGE_RANGES, Rows, TreeReader, mean_leaf_rows
 from dynafs.background.anti_entropy.tree_descent import Descent, PeersAt, Ranges
 from dynafs.background.repair.cold_rows import load_rows
 from dynafs.background.repair.record_comparison import differing_keys
@@ -64,9 +67,10 @@ class UnconfirmedRecords:
         self._after: bytes | None = b""
 
     async def run(self, peers: Sequence[str], work: Work, job: Job | None = None, *, asks_all: bool = False) -> None:
-        """Work on all unconfirmed records. Raises DynafsError; the next call resumes.
+        """Call `work` with the keys of all unconfirmed records, in batches. Raises DynafsError; the next call resumes.
 
-        peers: those that may confirm. asks_all: a record needs all its owners among them, instead of one.
+        peers: the nodes that may confirm a record.
+        asks_all: whether all its owners among them must confirm a record, instead of one.
         """
         statuses = (await self._cluster.ask_all(peers, AskStatus())).replies
         whole = {node for node, answer in statuses.items() if answer.message.is_whole}
@@ -92,6 +96,7 @@ class UnconfirmedRecords:
         return any(map(self._store.latest_record, unlisted))
 
     def _owners(self, peers: Collection[str], whole: Collection[str], partition: int, *, asks_all: bool) -> list[str]:
+        """Return the owners to compare a partition with, preferring those in `whole`, whose disks are intact."""
         view = self._cluster.view
         owners = [node for node in view.state.readers(partition) if node in peers and node not in view.away]
         # An owner that refills would differ in nearly everything.
@@ -102,7 +107,7 @@ class UnconfirmedRecords:
         return self._cluster.supports(node, DURABLE_TREES, unknown="old")
 
     async def _descend(self, view: RingView, owners_of: OwnersOf, work: Work, job: Job | None) -> None:
-        """Go through the leaves that are left, until the ring changes: a former owner hands its records over."""
+        """Search the remaining leaves. Stop early if the ring changes, since a former owner gives its records away."""
         span = leaves_per_partition(view.partition_count)
         descent = Descent(await self._plan(view, owners_of), span, self._compare, lambda: PAGE_RANGES)
         self._progress.begin("records", LEAF_COUNT)
@@ -122,12 +127,16 @@ class UnconfirmedRecords:
         self._next_leaf = LEAF_COUNT
 
     async def _plan(self, view: RingView, owners_of: OwnersOf) -> dict[str, list[int]]:
-        """Return {node: partitions to compare with it}. This node stands for the lack of any other."""
+        """Return {node: partitions to compare with it}, and add those of older nodes to `_to_scan`.
+
+        A partition that has no other owner to ask is listed under this node, and all its records count as differing.
+        """
         span = leaves_per_partition(view.partition_count)
         partitions_of: dict[str, list[int]] = {}
         firsts = range(self._next_leaf - self._next_leaf % span, LEAF_COUNT, span)
         for first in await self._own_sums(firsts, span):
-            owners = owners_of(partition := first // span)
+            partition = first // span
+            owners = owners_of(partition)
             if not all(map(self._has_durable_trees, owners)):
                 self._to_scan.add(partition)
                 continue
@@ -141,7 +150,9 @@ class UnconfirmedRecords:
         return {first: total for first, total in zip(firsts, sums, strict=True) if any(total)}
 
     async def _compare(self, page: Ranges) -> PeersAt:
-        own = await self._own_sums([first for first in page.peers if first + page.span > self._next_leaf], page.span)
+        """Return the ranges of a page that differ at a peer, skipping those that are done or empty here."""
+        unfinished = [first for first in page.peers if first + page.span > self._next_leaf]
+        own = await self._own_sums(unfinished, page.span)
 
         async def compare_at(node: str, asked: Sequence[int]) -> set[int]:
             firsts = [first for first in asked if first in own]
@@ -154,23 +165,23 @@ class UnconfirmedRecords:
 
         asked = page.by_peer()
         replies = await gather_bounded(map(compare_at, asked, asked.values()), len(asked))
-        found = dict(zip(asked, replies, strict=True))
-        differing = sorted(set[int]().union(*replies))
-        return {first: [node for node in page.peers[first] if first in found[node]] for first in differing}
+        return page.narrowed(dict(zip(asked, replies, strict=True)))
 
     async def _keys_in(self, batch: Ranges, job: Job | None) -> list[bytes]:
         """Return the unconfirmed keys in leaves that differ."""
         me = self._cluster.me
         asked = batch.by_peer() | {me: list(batch.peers)}
         reads = (self._trees.read(RECORDS, node, leaves) for node, leaves in asked.items())
-        found = dict(zip(asked, await gather_bounded(reads, len(asked)), strict=True))
-        leaf_rows = max(sum(map(len, leaves.values())) / len(leaves) for leaves in found.values())
+        entries_at = dict(zip(asked, await gather_bounded(reads, len(asked)), strict=True))
+        # Size the next batch to hold about BATCH_ROWS entries on the fullest node.
+        leaf_rows = max(mean_leaf_rows(leaves) for leaves in entries_at.values())
         self._batch_leaves = min(max(int(BATCH_ROWS / max(leaf_rows, 1)), 1), LEAVES_MAX)
         keys: list[bytes] = []
         for leaf, nodes in batch.peers.items():
-            keys += _lacking(found[me][leaf], [{} if node == me else found[node][leaf] for node in nodes])
+            theirs = [{} if node == me else entries_at[node][leaf] for node in nodes]
+            keys += _lacking(entries_at[me][leaf], theirs)
         if job is not None:
-            job.status.items += sum(map(len, found[me].values()))
+            job.status.items += sum(map(len, entries_at[me].values()))
         return keys
 
     async def _scan(self, owners_of: OwnersOf, work: Work, job: Job | None) -> None:
@@ -192,6 +203,7 @@ class UnconfirmedRecords:
         return sum(map(len, leaves.values())) * LEAF_COUNT // len(sample)
 
     async def _differing(self, rows: Sequence[tuple[bytes, bytes]], owners_of: OwnersOf) -> list[bytes]:
+        """Return the unconfirmed keys among some (key, record) pairs, by sending their digests to the owners."""
         asked: dict[str, list[tuple[bytes, bytes]]] = {}
         keys: list[bytes] = []
         for key, data in rows:
@@ -202,10 +214,11 @@ class UnconfirmedRecords:
                 if not owners:
                     keys.append(key)
         replies = (differing_keys(self._cluster, node, digests) for node, digests in asked.items())
-        for some in await gather_bounded(replies, len(asked)):
-            keys += some
+        for reply_keys in await gather_bounded(replies, len(asked)):
+            keys += reply_keys
         return list(dict.fromkeys(keys))
 
 
 def _lacking(own: Rows, theirs: Sequence[Rows]) -> list[bytes]:
+    """Return the local keys that at least one peer lacks, or has with another digest."""
     return [key for key, digest in own.items() if any(rows.get(key) != digest for rows in theirs)]

@@ -1,6 +1,9 @@
 """Zombies: files on a rolled-back disk that were deleted since, and whose tombstones have been reaped.
 
-Problem: repair would spread such a file again. But a file that the other owners lack may also be the last copy of a
+A disk is "rolled back" if it was restored from a snapshot. A tombstone is "reaped" when it is removed after its grace
+period. The "sweep" removes the zombies before the node answers reads again.
+
+Problem: repair would spread a zombie again. But a file that the other owners lack may also be the last copy of a
 confirmed write, so the disk cannot simply be emptied.
 
 Rule: every node stores the stamp of the newest tombstone that it has reaped. A newer version is no zombie, since its
@@ -54,7 +57,13 @@ class ZombieSweep:
         rule_out_forks: Callable[[], None],
         new_search: Callable[[], UnconfirmedRecords],
     ) -> None:
-        """grace_s: minimum age of a reaped tombstone. review: see `ReturnReview`. rule_out_forks: see `ForkedHeads`."""
+        """Prepare the sweep.
+
+        grace_s: the minimum age of a reaped tombstone.
+        review: runs a `ReturnReview`.
+        rule_out_forks: tells `ForkedHeads` that no version history can have diverged.
+        new_search: returns a fresh search for the records that differ at other owners.
+        """
         self._review = review
         self._rule_out_forks = rule_out_forks
         self._cluster = cluster
@@ -78,8 +87,10 @@ class ZombieSweep:
             await self._disk.note_reaped(self._reapable_ms)
 
     async def run(self) -> None:
-        """Sweep the records that an intact owner does not have alike. Needs every peer. Raises DynafsError; the next
-        call resumes."""
+        """Remove the zombies among the records that differ at an intact owner.
+
+        Every peer in `Cluster.witnesses` must answer. Raises DynafsError; the next call resumes.
+        """
         # A disk that was set up without the others has their ring to learn first.
         if not set(await self._rescue.checked_peers()).issuperset(self._cluster.witnesses):
             raise ReplicaIncomplete(self._cluster.witnesses)
@@ -112,34 +123,45 @@ class ZombieSweep:
         return intact, reaped_ms
 
     async def _sweep(self, intact: Mapping[str, NodeStatus], reaped_ms: int, keys: Sequence[bytes]) -> None:
-        """Remove the versions that the intact peers show to be zombies."""
+        """Remove the zombies among some records, after setting the store aside for an export.
+
+        A version is removed only if it is no newer than `reaped_ms`, no intact owner holds it, and the record of at
+        least one reliable owner shows that it may have been deleted. An owner is reliable if it has kept its disk since
+        the snapshot, and either has room or all other owners are intact.
+        """
         await load_rows(self._store.load_records, keys)
-        rows = [(key, data) for key in keys if _old_files(data := self._store.latest_record(key), reaped_ms)]
+        rows = []
+        for key in keys:
+            data = self._store.latest_record(key)
+            if _old_files(data, reaped_ms):
+                rows.append((key, data))
         view = self._cluster.view
         copies = {node: await self._read_copies(node, rows, view) for node in intact}
         zombies: dict[bytes, list[Version]] = {}
         for key, _ in rows:
             owners = [node for node in view.readers(file_hash(key)) if node != self._cluster.me]
             theirs = {node: copies[node][key] for node in owners if node in intact}
+            are_all_intact = len(theirs) == len(owners)
             evidence = [
-                one
-                for node, one in theirs.items()
-                if self._has_kept_its_disk(node, intact[node])
-                and (len(theirs) == len(owners) or not intact[node].is_full)
+                record
+                for node, record in theirs.items()
+                if self._has_kept_its_disk(node, intact[node]) and (are_all_intact or not intact[node].is_full)
             ]
             old = _old_files(self._store.latest_record(key), reaped_ms)
-            if found := [version for version in old if _is_zombie(version, theirs.values(), evidence, reaped_ms)]:
+            deleted = [version for version in old if _is_zombie(version, theirs.values(), evidence, reaped_ms)]
+            if deleted:
                 assert evidence, "a version would be swept without the word of an intact owner"
-                assert not any(map(is_reapable, found)), "a tombstone would be swept"
-                zombies[key] = found
+                assert not any(map(is_reapable, deleted)), "a tombstone would be swept"
+                zombies[key] = deleted
                 self._disk.loss.has_unsure_removals |= len(evidence) < len(owners)
         if zombies:
-            await (self._rescue.keep_old_disk() if self._cluster.is_member else self._rescue.keep())
+            set_aside = self._rescue.keep_old_disk if self._cluster.is_member else self._rescue.keep
+            await set_aside()
         self._removed += len(zombies)
         await asyncio.gather(*(self._remove(key, versions) for key, versions in zombies.items()))
 
     def _has_kept_its_disk(self, node: str, status: NodeStatus) -> bool:
-        """A peer that has lost its disk meanwhile may have been refilled while this one, the last copy, was away."""
+        """Return whether a peer has kept its disk. If not, it may have refilled while the last copy was away here."""
         return not self._disk.has_missed_loss(node, status)
 
     async def _read_copies(self, node: str, rows: Sequence[tuple[bytes, bytes]], view: RingView) -> dict[bytes, Record]:
@@ -153,15 +175,21 @@ class ZombieSweep:
         return {key: decode_record(data) for key, data in copies.items()}
 
     async def _remove(self, key: bytes, zombies: Sequence[Version]) -> None:
+        """Remove versions from a local record. The caller must have the evidence that `_sweep` describes."""
         held = stored_record(self._store.latest_record(key))
         rest = tuple(version for version in held.versions if version not in zombies)
         await self._store.put_record(key, encode_record(Record(held.context, rest)) if rest else b"")
 
 
 def _old_files(data: bytes, reaped_ms: int) -> list[Version]:
+    """Return the versions of a record, other than tombstones, that a reaped tombstone could have deleted."""
     # A damaged record cannot spread, and the store has logged it.
     with suppress(StoreCorrupt):
-        return [one for one in stored_record(data).versions if not is_reapable(one) and one.stamp.wall_ms <= reaped_ms]
+        return [
+            version
+            for version in stored_record(data).versions
+            if not is_reapable(version) and version.stamp.wall_ms <= reaped_ms
+        ]
     return []
 
 
