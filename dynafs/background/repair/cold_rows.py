@@ -10,7 +10,10 @@ LOAD_ROWS = 16
 
 
 async def load_rows(load: Callable[[Sequence[bytes]], Awaitable[None] | None], keys: Sequence[bytes]) -> None:
-    """load: `load_records` or `load_chunks` of the store. Errors are left to the reads that follow."""
+    """Bring the index rows of some keys into memory, a few at a time. Errors are left to the reads that follow.
+
+    load: a method of the store such as `load_records` or `load_chunks`. It returns None if there is nothing to await.
+    """
     for first in range(0, len(keys), LOAD_ROWS):
         if (loading := load(keys[first : first + LOAD_ROWS])) is not None:
             with suppress(StoreError):

@@ -1,5 +1,8 @@
 """The chunks of a node in the order of its disk.
 
+Chunks are stored in large files, the segments. A caller first runs `collect` to its end, and then calls `take` until it
+returns nothing.
+
 Problem: the index lists chunks by their hashes, so reading them in that order costs a hard disk a seek for each.
 
 Rule: one pass over the index feeds an external sort by segment and offset. The list is as complete as the index,
@@ -24,7 +27,10 @@ _ROW = struct.Struct(">QQ32sII")
 
 
 class DiskOrder:
-    """A list of local chunks for one run of a job. size_bytes: the plain size of all that were found."""
+    """A sorted list of local chunks for one run of a job.
+
+    size_bytes: the uncompressed size of all chunks that `collect` has selected.
+    """
 
     def __init__(self, job: Job, store: Store) -> None:
         self._job = job
@@ -37,19 +43,26 @@ class DiskOrder:
     async def collect(
         self, is_due: Callable[[StoredChunk], bool], after: bytes = b""
     ) -> AsyncIterator[list[StoredChunk]]:
-        """List the due chunks after an id. Yield those that a full disk leaves out of the list. Raises StoreError."""
-        listed = 0
+        """Add the chunks that satisfy `is_due` to the list, starting after an id. Raises StoreError.
+
+        A full disk may have no room for the list. The chunks that do not fit are yielded, for the caller to process
+        now.
+        """
+        listed_count = 0
         while page := await self._store.scan_chunks(after, PAGE_CHUNKS):
             await self._job.step()
             due = list(filter(is_due, page))
             after = page[-1].chunk_id
-            self.size_bytes += sum(one.size_bytes for one in due)
-            rows = (_ROW.pack(one.segment, one.offset, one.chunk_id, one.size_bytes, one.stored_bytes) for one in due)
+            self.size_bytes += sum(chunk.size_bytes for chunk in due)
+            rows = (
+                _ROW.pack(chunk.segment, chunk.offset, chunk.chunk_id, chunk.size_bytes, chunk.stored_bytes)
+                for chunk in due
+            )
             refused = await self._sorter.add(rows)
             for first in range(0, len(refused), PAGE_CHUNKS):
                 yield _chunks(refused[first : first + PAGE_CHUNKS])
-            listed += len(due) - len(refused)
-            if refused and not listed:
+            listed_count += len(due) - len(refused)
+            if refused and not listed_count:
                 self.yielded_until = after
 
     async def take(self, limit: int) -> list[StoredChunk]:

@@ -9,7 +9,9 @@ from dynafs.wire.messages.trees import CompareRecords
 
 
 async def differing_keys(cluster: Cluster, node: str, digests: Sequence[tuple[bytes, bytes]]) -> list[bytes]:
-    """Return the keys whose durable record on a node has another digest. digests: [(key, digest)]. Raises
-    DynafsError."""
+    """Return the keys for which a node has no durable record with the given digest. Raises DynafsError.
+
+    digests: (key, digest) pairs.
+    """
     answer = await cluster.call(node, CompareRecords(), msgspec.msgpack.encode(digests))
     return [digests[row][0] for row in answer.message.rows if 0 <= row < len(digests)]

@@ -1,5 +1,8 @@
 """The rescue guard: an old machine that is started again erases none of its files.
 
+To "set the store aside" is to keep a copy of it in a folder of its own, from which `dynafs storage export` can recover
+the files.
+
 Problem: a node outside the ring hands its data over and removes it, or it could not join again. But the owners refuse
 or ignore what they take for deleted, which may be what an operator has started the machine for. And until it has heard
 from a peer, the node does not even know that it is out.
@@ -46,10 +49,12 @@ class RescueGuard:
         self._consensus = consensus
         self._store = store
         self._first_version = cluster.view.version
+        #: whether this process has watched the ring change that removed the node, so that its data is up to date
         self._saw_leave = False
         #: held while the store is set aside
         self._lock = asyncio.Lock()
-        self._is_old_disk_kept = self._has_warned = False
+        self._is_old_disk_kept = False
+        self._has_warned = False
         register.observe(self._on_ring_learned)
 
     def _on_ring_learned(self, before: RingState, _: RingState) -> None:
@@ -57,10 +62,9 @@ class RescueGuard:
             self._saw_leave = before.next_ring is not None and before.version > self._first_version
 
     async def checked_peers(self) -> list[str]:
-        """Return the peers that are up and whose ring this node has seen, after asking for it where necessary. Raises
-        StoreError."""
+        """Return the peers that are up and whose ring this node has seen, asking them if needed. Raises StoreError."""
         if not self._register.is_admitted:
-            # It was expelled, and so were the peers that still talk to it; or they have another placement.
+            # This node was expelled, and so were the peers that still talk to it; or they have another placement.
             return []
         up = [node for node in self._cluster.others if self._cluster.is_up(node)]
         if unchecked := [node for node in up if node not in self._consensus.heard_from]:
@@ -68,7 +72,10 @@ class RescueGuard:
         return [] if self._consensus.is_split else [node for node in up if node in self._consensus.heard_from]
 
     async def before_removal(self) -> None:
-        """Return when a copy may be removed. Raises StoreError."""
+        """Set the store aside if this node was removed from the ring while absent. Call it before removing a copy.
+
+        Raises StoreError, and nothing may be removed then.
+        """
         if not self._cluster.is_member and not self._saw_leave:
             await self.keep()
 
@@ -89,13 +96,14 @@ class RescueGuard:
                 await self._store.put_fact(KEPT_FACT, epoch)
 
     async def keep_old_disk(self) -> None:
-        """Set the store of a member aside that has gone back in time, unless that is done. Raises StoreError."""
+        """Set aside the store of a member whose disk was rolled back, unless that is done. Raises StoreError."""
         async with self._lock:
             if not self._is_old_disk_kept:
                 await self._set_aside(is_former=False)
                 self._is_old_disk_kept = True
 
     async def _set_aside(self, *, is_former: bool) -> None:
+        """Set the store aside, and tell the operator how to export it, or why that failed. Raises StoreError."""
         try:
             path = await self._store.progress.set_aside(is_former=is_former)
         except StoreError as error:

@@ -20,16 +20,22 @@ FREEING_BYTES_MIN = 1 << 20
 
 
 class StraySpace:
-    """Counts the strays of one node by their plain size."""
+    """Counts the strays of one node by their uncompressed size.
+
+    handoff: the status of the handoff job.
+    free: asks compaction to free a number of bytes.
+    """
 
     def __init__(self, store: Store, clock: Clock, handoff: JobStatus, free: Callable[[int], Awaitable[None]]) -> None:
-        """free: has compaction free so many bytes."""
         self._store = store
         self._now_s = clock.monotonic_s
         self._free = free
         self._handoff = handoff
         self._dropped_s = -math.inf
-        self._held_bytes = self._dropped_bytes = 0
+        #: the size of the stray chunks that are still stored
+        self._held_bytes = 0
+        #: the size of the strays that were dropped, but not yet reported to compaction
+        self._dropped_bytes = 0
         #: the jobs that look for strays, each with the runs that it had begun when the ring changed
         self._searches: list[tuple[JobStatus, int]] = []
 
@@ -38,16 +44,17 @@ class StraySpace:
         self._searches = [(job, job.begun) for job in jobs]
 
     def report(self, owed_bytes: int) -> OldCopies:
-        """Return what is left. owed_bytes: by compaction."""
+        """Return the figures for the node's status. `owed_bytes` is what compaction has yet to free."""
         sought_by = tuple(job.name for job, begun in self._searches if job.runs + job.failures <= begun)
         return OldCopies(self._held_bytes + self._dropped_bytes, owed_bytes, sought_by)
 
     def is_dropping(self) -> bool:
         """Return whether more is likely to be dropped soon."""
-        return (self._held_bytes > 0 and self._handoff.state == "busy") or self._now_s() - self._dropped_s < QUIET_S
+        is_handing_over = self._held_bytes > 0 and self._handoff.state == "busy"
+        return is_handing_over or self._now_s() - self._dropped_s < QUIET_S
 
     def begin_count(self) -> None:
-        """Start again: each run of collection finds all that are left."""
+        """Reset the count, because each run of garbage collection finds all remaining stray chunks again."""
         self._held_bytes = 0
 
     async def count(self, chunk_ids: Iterable[bytes]) -> None:

@@ -1,4 +1,9 @@
-"""Transfers between owners: verified copies of chunks, their references, and records."""
+"""Copies single chunks and records between nodes, for all repair jobs.
+
+A chunk always travels with "references". Each one names an upload that uses the chunk, and protects it from garbage
+collection. A reference is "released" when its upload no longer seems to need the chunk. A "piece" is a whole chunk or
+an erasure-coded fragment of one.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
@@ -39,7 +44,7 @@ T = TypeVar("T")
 
 
 class MissingCopy(NamedTuple):
-    """An owner that has no good copy of a chunk, and the upload that uses the chunk, of the file under `key`."""
+    """A chunk of which `node` has no good copy. `upload_id` and `key` name an upload and the file that use it."""
 
     node: str
     chunk_id: bytes
@@ -48,7 +53,12 @@ class MissingCopy(NamedTuple):
 
 
 class OfferedChunk(NamedTuple):
-    """A chunk at another node. references: the first page of them. size_bytes: 0 if the node does not tell."""
+    """What another node has reported about one of its chunks.
+
+    references: the first page of the chunk's references.
+    has_more: whether further pages follow.
+    size_bytes: the chunk's size, or 0 if the node does not report it.
+    """
 
     references: list[Reference]
     has_more: bool
@@ -56,12 +66,16 @@ class OfferedChunk(NamedTuple):
 
     @property
     def memory_bytes(self) -> int:
-        """What fetching it may need."""
+        """The most memory that fetching the chunk can need."""
         return self.size_bytes or CHUNK_SIZE_BYTES_MAX
 
 
 class Transfers:
-    """Copies single chunks between this node and others. window: in which all transfers of the node run."""
+    """Copies single chunks between this node and others.
+
+    window: limits how many of the node's background transfers run at once.
+    run_apart: runs a function outside the event loop.
+    """
 
     def __init__(
         self,
@@ -71,7 +85,6 @@ class Transfers:
         window: Window,
         run_apart: Callable[..., Awaitable[Any]],
     ) -> None:
-        """run_apart: see `Ground`."""
         self._run_apart = run_apart
         self._computing = asyncio.Lock()
         self._cluster = cluster
@@ -96,8 +109,7 @@ class Transfers:
             raise
 
     async def send_chunk(self, job: Job, lack: MissingCopy) -> int:
-        """Send a verified chunk; return its size. Raises DynafsError if no good copy is found or the node rejects
-        it."""
+        """Send a verified chunk and return its size. Raises DynafsError without a good copy, or if it is refused."""
         with self.chunks.reporting_loss(lack.chunk_id, lack.upload_id, lack.key):
             body = await self.good_copy(lack.chunk_id)
         await repair_chunk(self._cluster, lack.node, StoreChunk(lack.chunk_id, lack.upload_id, lack.key), body)
@@ -119,8 +131,7 @@ class Transfers:
         return await self.chunks.read_without_repair(chunk_id)
 
     async def fetch_chunk(self, job: Job, node: str, offered: OfferedChunk) -> int:
-        """Copy a chunk and all its references from a node; when they are durable, return the bytes fetched. Raises
-        DynafsError."""
+        """Copy a chunk and all its references from a node, durably. Return the bytes fetched. Raises DynafsError."""
         first = offered.references[0]
         size_bytes = 0
         await load_rows(self._store.load_chunks, [first.chunk_id])
@@ -132,13 +143,14 @@ class Transfers:
         return size_bytes
 
     async def copy_references(self, node: str, offered: OfferedChunk, piece_id: bytes) -> None:
-        """Give a local chunk or fragment all references of one that a node has offered. Raises DynafsError."""
-        await add_references(self._store, (one._replace(chunk_id=piece_id) for one in offered.references))
+        """Add all references of a piece that `node` has offered to the local piece `piece_id`. Raises DynafsError."""
+        await add_references(self._store, (reference._replace(chunk_id=piece_id) for reference in offered.references))
         if offered.has_more:
             async for page in _later_references(self._cluster, node, offered.references[-1]):
-                await add_references(self._store, (one._replace(chunk_id=piece_id) for one in page))
+                await add_references(self._store, (reference._replace(chunk_id=piece_id) for reference in page))
 
     async def _fetch_body(self, node: str, first: Reference) -> int:
+        """Fetch a chunk's bytes, store them with its first reference, and return their size."""
         # A full disk would refuse every chunk only after it has crossed the network.
         self.check_room(first.chunk_id)
         try:
@@ -155,8 +167,13 @@ class Transfers:
 async def offered_chunks(
     cluster: Cluster, node: str, chunk_ids: Sequence[bytes], after: bytes = b""
 ) -> dict[bytes, OfferedChunk]:
-    """Return those of a page of chunks to which a node has references, after an upload id. The times of the references
-    tell only whether they are released. Raises DynafsError."""
+    """Ask a node for the references and sizes of some chunks. Those without references are left out.
+
+    The `since_ms` of a returned reference is no real time: it only tells whether the reference is released. Raises
+    DynafsError.
+
+    after: only the references after this upload id are returned.
+    """
     answer = await cluster.call(node, FindReferences(b"".join(chunk_ids), after))
     reply = answer.message
     released = set(answer.message.released)
@@ -167,15 +184,21 @@ async def offered_chunks(
         since_ms = 0 if number in released else GUESSED_MS + 1
         pages.setdefault(chunk_id, []).append(Reference(chunk_id, upload_id, key, since_ms))
     sizes = dict(zip(chunk_ids, reply.sizes_bytes, strict=False))
-    return {
-        one: OfferedChunk(pages[one], reply.has_more and len(pages[one]) >= REFERENCES_MAX, sizes.get(one, 0))
-        for one in chunk_ids
-        if one in pages
-    }
+    offered = {}
+    for chunk_id in chunk_ids:
+        if references := pages.get(chunk_id):
+            has_more = reply.has_more and len(references) >= REFERENCES_MAX
+            offered[chunk_id] = OfferedChunk(references, has_more, sizes.get(chunk_id, 0))
+    return offered
 
 
 async def _later_references(cluster: Cluster, node: str, last: Reference) -> AsyncIterator[list[Reference]]:
-    while offered := (await offered_chunks(cluster, node, [last.chunk_id], last.upload_id)).get(last.chunk_id):
+    """Yield the pages of a chunk's references at a node that follow `last`."""
+    while True:
+        reply = await offered_chunks(cluster, node, [last.chunk_id], last.upload_id)
+        offered = reply.get(last.chunk_id)
+        if offered is None:
+            return
         yield offered.references
         if not offered.has_more:
             return
@@ -186,13 +209,17 @@ async def add_references(store: Store, references: Iterable[Reference]) -> None:
     """Store references to local chunks; released ones stay released. Raises StoreError."""
     references = list(references)
     writes = []
-    for one in references:
-        await load_rows(partial(store.load_chunks, upload_id=one.upload_id), [one.chunk_id])
-    for one in references:
-        if store.reference(one.chunk_id, one.upload_id) is None:
-            writes.append(store.confirm_reference(one.chunk_id, one.upload_id, one.key, keeps_release=True))
-        if one.is_released:
-            writes.append(store.release_reference(one.chunk_id, one.upload_id, is_guess=not one.has_ended))
+    for reference in references:
+        await load_rows(partial(store.load_chunks, upload_id=reference.upload_id), [reference.chunk_id])
+    for reference in references:
+        if store.reference(reference.chunk_id, reference.upload_id) is None:
+            writes.append(
+                store.confirm_reference(reference.chunk_id, reference.upload_id, reference.key, keeps_release=True)
+            )
+        if reference.is_released:
+            writes.append(
+                store.release_reference(reference.chunk_id, reference.upload_id, is_guess=not reference.has_ended)
+            )
     await asyncio.gather(*writes)
 
 

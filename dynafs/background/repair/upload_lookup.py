@@ -1,5 +1,8 @@
 """Upload lookup: which nodes still hold a version from an upload. Only those versions keep its chunks in use.
 
+A file's "head" is the record of its current version. In a versioned bucket, each older version has a record of its own,
+a "row". A chunk's "reference" names the file and the upload that use the chunk.
+
 A reference names the file, so the nodes of its head are asked first. The row of a noncurrent version can be on any
 member; it is written before the version leaves the head, so a lookup in this order cannot miss it.
 """
@@ -28,7 +31,7 @@ class Found(NamedTuple):
     stored_on: dict[Upload, list[str]]
     #: uploads for which at least one node did not answer
     unsure: set[Upload]
-    #: uploads whose stored_on have the version in a row
+    #: uploads whose version was found in a row rather than in a head
     in_rows: set[Upload]
 
 
@@ -36,13 +39,15 @@ class UploadLookup:
     """Asks nodes, this one included, for the versions of uploads, on behalf of a job."""
 
     def __init__(self, cluster: Cluster, job: Job) -> None:
-        """job: notes the error of each node that does not answer."""
+        """Create a lookup that notes in `job` the error of each node that does not answer."""
         self._cluster = cluster
         self._job = job
 
     async def find(self, uploads: Iterable[Upload], nodes_of: Callable[[bytes], Sequence[str]]) -> Found:
-        """Look up uploads at the nodes that `nodes_of` returns for the hash of each file's key, then in the rows of all
-        members. Those that are out are not asked."""
+        """Look uploads up in the heads of their files, and the rest in the rows of all members that are not out.
+
+        nodes_of: takes the hash of a file's key, and returns the nodes to ask for its head.
+        """
         found = Found({upload: [] for upload in uploads}, set(), set())
         uploads_of: dict[str, list[Upload]] = {}
         out = self._cluster.view.out
@@ -63,15 +68,17 @@ class UploadLookup:
         return found
 
     async def _look_up_all(self, uploads_of: Mapping[str, list[Upload]], found: Found, *, in_rows: bool) -> None:
+        """Ask each node about its uploads, concurrently, and add the answers to `found`."""
         request = FindUploads(scans_manifests=True, in_rows=in_rows)
         pages = [
             (node, node_uploads[start : start + ROWS_MAX])
             for node, node_uploads in uploads_of.items()
             for start in range(0, len(node_uploads), ROWS_MAX)
         ]
-        await asyncio.gather(*(self._look_up(node, request, some, found) for node, some in pages))
+        await asyncio.gather(*(self._look_up(node, request, page, found) for node, page in pages))
 
     async def _look_up(self, node: str, request: FindUploads, uploads: list[Upload], found: Found) -> None:
+        """Add one node's answer to `found`, or mark the uploads as unsure if there is none."""
         try:
             known = await self._ask(node, request, uploads)
         except DynafsError as error:

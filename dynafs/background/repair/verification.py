@@ -1,4 +1,4 @@
-"""Verification: a node has another one read a copy or a fragment, before it removes what that piece replaces.
+"""Has another node verify a "piece", a chunk or an erasure-coded fragment, before this node removes its own copy.
 
 Problem: an index lists a piece until somebody reads it and finds it damaged. A fragment may even be wrong in spite of
 its checksum, which its holder cannot tell.
@@ -36,6 +36,7 @@ async def verified_hash(cluster: Cluster, place: Place) -> bytes | None:
 
 
 async def _read_at(cluster: Cluster, node: str, request: StatChunks) -> ChunkStates:
+    """Send a request up to READ_DEADLINES times, until it does not time out."""
     for _ in range(READ_DEADLINES - 1):
         with suppress(PeerTimeout):
             return (await cluster.call(node, request)).message
