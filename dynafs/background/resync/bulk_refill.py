@@ -1,11 +1,13 @@
-"""The job `refill`: a node that lost its disk fetches its records and chunks from all peers, at once.
+"""The job `refill`: a fast first pass in which a node that lost its disk fetches its records and chunks.
 
-Problem: `refill` may count a peer's records as copied only after a wait, and needs those of every peer. Anti-entropy
-would bring the rest, but late, from both ends at the same time, and without anyone knowing how far it is.
+Problem: the module `resync.refill` makes such a node safe to read from, but it must first wait for older requests to
+end, and it copies only records, from every peer. Anti-entropy would bring the chunks, but late, from both ends at the
+same time, and without reporting how far it is.
 
-Rule: as soon as the loss is known, the node fetches each record from one peer, then its chunks (`tree_pull`). Nothing
-relies on this pass: afterwards `refill` finds little left to copy, and anti-entropy repairs what has failed. While it
-runs, anti-entropy leaves the node alone, unless an operator has paused the job. It resumes after a restart.
+Rule: as soon as the loss is known, the node fetches each record from one peer (`bulk_copy`), then its chunks
+(`tree_pull`). Correctness does not depend on this pass: afterwards `resync.refill` finds little left to copy, and
+anti-entropy repairs what has failed. While the job runs, anti-entropy leaves the node alone, unless an operator has
+paused the job. It resumes after a restart.
 """
 
 import asyncio
@@ -43,7 +45,7 @@ class BulkRefill:
         records: RecordStream,
         jobs: JobRegistry,
     ) -> None:
-        """merge: merges a peer's record into the local one."""
+        """Register the job, and schedule it if the disk was lost or a run was interrupted."""
         self._cluster = cluster
         self._store = store
         self._disk = disk
@@ -68,11 +70,14 @@ class BulkRefill:
         return self._is_due or bool(self._kinds)
 
     def is_fetching(self, kind: str) -> bool:
-        """Return whether the current run fetches records or chunks, or has yet to. A run that waits for the end of this
-        one does not count: that may take days."""
+        """Return whether the current run has yet to finish fetching a kind of data, "records" or "chunks".
+
+        A run that is queued behind the current one does not count, because it may not start for days.
+        """
         return kind in self._kinds and not self.job.status.is_paused
 
     async def _run(self, job: Job) -> None:
+        """Fetch the records and then the chunks, if a run is due."""
         if not self._is_due:
             return
         self._is_due = False
@@ -93,7 +98,9 @@ class BulkRefill:
     async def _meet_peers(self) -> None:
         """Wait a moment for all sources, and learn from them which partitions this node owns."""
         deadline_s = self._cluster.loop.time() + CONNECT_S
-        while self._cluster.loop.time() < deadline_s and not all(map(self._cluster.is_up, self._cluster.required)):  # noqa: ASYNC110  no event
+        while self._cluster.loop.time() < deadline_s:
+            if all(map(self._cluster.is_up, self._cluster.required)):
+                break
             await asyncio.sleep(LOOK_S)
         await self._cluster.catch_up([node for node in self._cluster.others if self._cluster.is_up(node)])
 
@@ -101,17 +108,22 @@ class BulkRefill:
         """Return {partition of this node: its other owners that are up}, without those that have none."""
         view = self._cluster.view
         me = self._cluster.me
-        owned = {one: view.owners_of(one) for one in range(view.partition_count) if me in view.owners_of(one)}
-        found = {
-            one: [node for node in owners if node != me and self._cluster.is_up(node)] for one, owners in owned.items()
-        }
-        return {one: nodes for one, nodes in found.items() if nodes}
+        sources = {}
+        for partition in range(view.partition_count):
+            owners = view.owners_of(partition)
+            if me not in owners:
+                continue
+            peers = [node for node in owners if node != me and self._cluster.is_up(node)]
+            if peers:
+                sources[partition] = peers
+        return sources
 
     async def _fetch_records(self, job: Job) -> None:
         trees = TreeReader(job, self._cluster, self._store, self._transfers.window)
         await BulkCopy(job, self.records, trees).run(self._sources(), self._cluster.view.partition_count)
 
     async def _fetch_chunks(self, job: Job) -> None:
+        """Pull the missing chunks, and start over if the ring changes."""
         partitions_of: dict[str, list[int]] = {}
         for partition, nodes in self._sources().items():
             for node in nodes:

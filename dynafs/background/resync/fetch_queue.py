@@ -1,6 +1,9 @@
 """The fetch queue: the chunks or fragments that a pull lacks, in the order of their sources' disks.
 
-Problem: a pull finds them in the order of their hashes, in which each costs a hard disk a seek.
+A "piece" is a chunk or an erasure-coded fragment, and a "source" is a peer that has it. A "run" is a batch of pieces
+that follow each other on a source's disk. The queue serves `tree_pull` and `fill`.
+
+Problem: a pull finds pieces in the order of their hashes, in which each costs a hard disk a seek.
 
 Rule: the pull asks its sources where the pieces are, and sorts them by that. When the listing has ended, each source
 sends runs of neighbours, and skips what another one has sent. A few pieces are fetched as they are found, so a small
@@ -44,7 +47,10 @@ _ROW = struct.Struct(">QQI32s")
 
 
 class Wanted(NamedTuple):
-    """A missing piece. note: what else the pull needs to fetch it, of the same size for all."""
+    """A missing piece.
+
+    note: extra data that the caller needs to fetch it. It has the same length for all pieces in a queue.
+    """
 
     piece_id: bytes
     note: bytes = b""
@@ -58,7 +64,13 @@ Reads = Callable[[str, Wanted], Iterable[Place]]
 
 @dataclass
 class _Source:
-    """rows: taken from the sorter. choosing: held while a run is chosen. turn: held while one enters the window."""
+    """The queued pieces of one peer.
+
+    sorter: sorts their rows (`_ROW`) by position on the peer's disk.
+    rows: the next rows, already taken from the sorter.
+    choosing: held while a worker chooses its next run.
+    turn: held while the transfers of a run are started, which keeps them together.
+    """
 
     node: str
     sorter: Sorter
@@ -68,7 +80,7 @@ class _Source:
 
 
 class FetchQueue:
-    """What one pull has put off. count: of those pieces."""
+    """The pieces that one pull has deferred. `count` is their number."""
 
     def __init__(self, job: Job, cluster: Cluster, store: Store, window: Window) -> None:
         self._job = job
@@ -84,8 +96,10 @@ class FetchQueue:
         self._progress = 0.0
 
     def split(self, count: int, part: float) -> int:
-        """Return how many of some pieces that were just found to fetch at once. The caller adds the others. part: of
-        the job's progress for each."""
+        """Return how many of `count` newly found pieces to fetch at once. The caller must `add` the others.
+
+        part: the job's progress for each piece.
+        """
         now_s = self._cluster.loop.time()
         if now_s - self._renewed_s >= DIRECT_INTERVAL_S:
             self._direct_left = PAGE_CHUNKS
@@ -97,10 +111,15 @@ class FetchQueue:
         return direct
 
     async def add(self, pieces_at: Mapping[str, Mapping[bytes, Wanted]]) -> None:
-        """Add {source: {id of what it has to read: the piece}}. A piece may have several sources."""
-        await gather_bounded((self._add_at(*one) for one in pieces_at.items()), len(pieces_at))
+        """Queue pieces, each of which may have several sources.
+
+        pieces_at: {source: {id of the piece to read there: the piece that this node wants}}.
+        """
+        additions = (self._add_at(node, pieces) for node, pieces in pieces_at.items())
+        await gather_bounded(additions, len(pieces_at))
 
     async def _add_at(self, node: str, pieces: Mapping[bytes, Wanted]) -> None:
+        """Ask a source where the pieces are on its disk, and queue them under these positions."""
         if node not in self._sources:
             self._sources[node] = _Source(node, self._store.sorter(2 * BATCH_ROWS // len(self._view.nodes)))
         ids = list(pieces)
@@ -110,33 +129,39 @@ class FetchQueue:
             # Nodes up to 0.3.0 do not tell, and are read in the order of ids.
             with suppress(DynafsError):
                 ask = partial(self._cluster.call, node, LocateChunks(b"".join(page)), is_bulk=True)
-                places = dict(zip(page, (await self._window.call(self._job, ask)).message.places, strict=False))
-            rows = (_ROW.pack(*places.get(one, NOWHERE), pieces[one].piece_id) + pieces[one].note for one in page)
+                answer = await self._window.call(self._job, ask)
+                places = dict(zip(page, answer.message.places, strict=False))
+            rows = []
+            for source_id in page:
+                wanted = pieces[source_id]
+                position = places.get(source_id, NOWHERE)
+                rows.append(_ROW.pack(*position, wanted.piece_id) + wanted.note)
             await self._sources[node].sorter.add(rows)
 
     async def drain(self, fetch: Fetch, reads: Reads) -> None:
         """Try to fetch all pieces. Raises RingChanged."""
         sources = self._sources.values()
         # The references of one run are fetched while another is on its way.
-        each = max(BATCHES_MAX // max(len(sources), 1), 2)
-        workers = (self._work(source, fetch, reads) for source in sources for _ in range(each))
-        await gather_bounded(workers, each * min(len(sources), BATCHES_MAX))
+        workers_per_source = max(BATCHES_MAX // max(len(sources), 1), 2)
+        workers = (self._work(source, fetch, reads) for source in sources for _ in range(workers_per_source))
+        await gather_bounded(workers, workers_per_source * min(len(sources), BATCHES_MAX))
 
     async def _work(self, source: _Source, fetch: Fetch, reads: Reads) -> None:
+        """Fetch runs from a source until none is left or the source is down. Raises RingChanged."""
         while self._cluster.is_up(source.node):
             if (version := self._cluster.view.version) != self._view.version:
                 raise RingChanged(version)
             try:
                 async with source.choosing:
                     run = await self._next_run(source)
-                    await self._prefetch(place for one in run for place in reads(source.node, one))
+                    await self._prefetch(place for wanted in run for place in reads(source.node, wanted))
             except StoreError as error:
                 self._job.note(error)
                 return
             if not run:
                 return
             await fetch(source.node, run, self._progress / self.count, source.turn)
-            self._fetching.difference_update(one.piece_id for one in run)
+            self._fetching.difference_update(wanted.piece_id for wanted in run)
 
     async def _next_run(self, source: _Source) -> list[Wanted]:
         """Claim the next pieces that are neither here nor on their way. Raises StoreError."""
@@ -144,7 +169,9 @@ class FetchQueue:
         run_bytes = 0
         # Else the first source would take all of a short queue.
         length = min(self.count / BATCHES_MAX, PAGE_CHUNKS)
-        while len(run) < length and run_bytes < RUN_BYTES and (source.rows or await self._read_on(source)):
+        while len(run) < length and run_bytes < RUN_BYTES:
+            if not source.rows and not await self._load_next_rows(source):
+                break
             row = source.rows.popleft()
             _, _, size_bytes, piece_id = _ROW.unpack_from(row)
             if piece_id not in self._fetching and not self._store.chunk_size_bytes(piece_id):
@@ -154,8 +181,10 @@ class FetchQueue:
         return run
 
     async def _prefetch(self, places: Iterable[Place]) -> None:
-        """Have a run read in one sweep, unless clients are slow. The threads that serve its requests would make the
-        head jump between them."""
+        """Ask the sources to read a run ahead in one sweep, unless the job is slowed down for clients.
+
+        Otherwise, the threads that serve the run's requests would make the disk seek between them.
+        """
         if self._job.status.share < 1:
             return
         ranges: dict[str, list[PieceRange]] = {}
@@ -168,10 +197,11 @@ class FetchQueue:
 
         await gather_bounded(map(ask, ranges), len(ranges))
 
-    async def _read_on(self, source: _Source) -> bool:
+    async def _load_next_rows(self, source: _Source) -> bool:
+        """Take the next rows from a source's sorter, and return whether there were any."""
         source.rows.extend(await source.sorter.take(4 * PAGE_CHUNKS))
         await load_rows(self._store.load_chunks, [_ROW.unpack_from(row)[-1] for row in source.rows])
-        # Another source may have sent thousands in a row.
+        # Yield to other tasks: the caller may skip thousands of pieces in a row that another source has sent.
         await asyncio.sleep(0)
         return bool(source.rows)
 

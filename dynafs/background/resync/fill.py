@@ -1,13 +1,20 @@
-"""Fill: a node makes the fragments of its own slots that it lacks. Refills and ring changes use it.
+"""Restores the erasure-coded fragments that a node should have but lacks, after a disk loss or in a ring change.
 
-Rule: the node lists a range of ids at all its holders. It copies a fragment that another node has, and rebuilds any
-other from four of its stripe, with the references of one of them. A stripe with fewer is what a failed write or a
-delete has left, unless a holder that did not answer could complete it. Most gaps wait in a `fetch_queue` for the end
-of the listing, and their partitions are then listed again.
+An erasure-coded chunk is stored as a "stripe" of fragments, any four (DATA_SLOTS) of which can rebuild it. Each
+fragment has a numbered "slot", and the ring assigns each slot to a node, its "holder". A "gap" is a stripe of which
+this node lacks fragments.
+
+A fill has three steps:
+1. It lists the fragments at all holders, a range of ids at a time, to find the gaps.
+2. It closes each gap: it copies a fragment that another node has, and otherwise rebuilds it from four others.
+3. Most gaps wait for step 2 in a `fetch_queue`, which may lose some. So their partitions are filled once more.
+
+A stripe with fewer than four fragments is the remainder of a failed write or a delete, and is not rebuilt. But if a
+holder that did not answer could complete it, its partition stays incomplete.
 
 A partition is complete when nothing has failed or is in doubt, and the holders of four slots have answered from intact
-disks. With the version of a moving ring in each request, these reject every stripe that is still written by the old
-table, so none is acknowledged behind the fill.
+disks. During a ring change, each request carries the new ring version. Those holders then reject writes under the old
+ring, so no stripe can be acknowledged in a range that the fill has already passed.
 """
 
 import asyncio
@@ -43,7 +50,11 @@ _NOTE = struct.Struct(f">B{SLOTS}h")
 
 
 class _Gap(NamedTuple):
-    """The fragments of one stripe that this node lacks, and all that were listed."""
+    """A stripe of which this node lacks fragments.
+
+    wanted: the ids of the fragments that it lacks.
+    listed: the node and id of each fragment of the stripe that was found.
+    """
 
     wanted: list[bytes]
     listed: list[Place]
@@ -51,35 +62,47 @@ class _Gap(NamedTuple):
     @property
     def source(self) -> Place:
         """The fragment whose references are copied."""
-        return next((one for one in self.listed if one.piece_id in self.wanted), self.listed[0])
+        return next((place for place in self.listed if place.piece_id in self.wanted), self.listed[0])
 
     @property
     def reads(self) -> list[Place]:
         """The fragments that are copied, or most likely decoded."""
-        copied = [one for one in self.listed if one.piece_id in self.wanted]
-        by_slot = sorted(self.listed, key=lambda one: one.piece_id)
+        copied = [place for place in self.listed if place.piece_id in self.wanted]
+        by_slot = sorted(self.listed, key=lambda place: place.piece_id)
         return copied if len(copied) >= len(self.wanted) else by_slot[:DATA_SLOTS]
 
     def packed(self, numbers: Mapping[str, int]) -> Wanted:
-        """Return the gap for the queue, with the first place of each fragment. numbers: of the nodes."""
+        """Encode the gap for the fetch queue, keeping the first listed node of each fragment.
+
+        numbers: {node: the number that stands for it in the queue}.
+        """
         holders = {slot_of(piece_id): numbers[node] for node, piece_id in reversed(self.listed)}
-        slots = sum({1 << slot_of(one) for one in self.wanted})
-        return Wanted(self.wanted[0], _NOTE.pack(slots, *(holders.get(slot, -1) for slot in range(SLOTS))))
+        holder_numbers = [holders.get(slot, -1) for slot in range(SLOTS)]
+        wanted_bits = sum({1 << slot_of(piece_id) for piece_id in self.wanted})
+        return Wanted(self.wanted[0], _NOTE.pack(wanted_bits, *holder_numbers))
 
     @classmethod
     def unpacked(cls, queued: Wanted, nodes: Sequence[str]) -> "_Gap":
-        """Return a gap from the queue, with its places sorted."""
-        slots, *holders = _NOTE.unpack(queued.note)
-        ids = [fragment_id(queued.piece_id, slot) for slot in range(SLOTS)]
-        listed = sorted(Place(nodes[number], one) for number, one in zip(holders, ids, strict=True) if number >= 0)
-        return cls([one for one in ids if slots >> slot_of(one) & 1], listed)
+        """Decode the result of `packed`, given the nodes in the order of their numbers."""
+        wanted_bits, *holder_numbers = _NOTE.unpack(queued.note)
+        wanted = []
+        listed = []
+        for slot, number in enumerate(holder_numbers):
+            piece_id = fragment_id(queued.piece_id, slot)
+            if wanted_bits & (1 << slot):
+                wanted.append(piece_id)
+            if number >= 0:
+                listed.append(Place(nodes[number], piece_id))
+        return cls(wanted, sorted(listed))
 
 
 class Fill:
-    """One fill by the current ring, on behalf of a job. Failures are noted there."""
+    """Restores this node's missing fragments once, under the current ring. Failures are noted in the job.
+
+    ring_version: the ring version that the other holders must have, 0 for any.
+    """
 
     def __init__(self, job: Job, cluster: Cluster, store: Store, transfers: Transfers, ring_version: int = 0) -> None:
-        """ring_version: that sources must have, 0 for any."""
         self._job = job
         self._cluster = cluster
         self._store = store
@@ -99,41 +122,45 @@ class Fill:
         """Fill these partitions; return those that are not complete. Raises RingChanged."""
         with closing(FetchQueue(self._job, self._cluster, self._store, self._window)) as queue:
             await self._fill_all(partitions, queue)
-            await queue.drain(self._close_queued, lambda _, one: _Gap.unpacked(one, list(self._numbers)).reads)
+            await queue.drain(self._close_queued, self._reads_for_queued)
         await self._fill_all(self._queued, None)
         return self._incomplete
 
     async def _fill_all(self, partitions: Iterable[int], queue: FetchQueue | None) -> None:
+        """Find and close the gaps in some partitions. With a queue, most gaps are only added to it."""
         runs = list(_runs(sorted(partitions)))
         self._job.progress.begin("fragments", sum(map(len, runs)))
-        await gather_bounded((self._fill_run(run, queue) for run in runs), min(len(runs), BATCHES_MAX))
+        await gather_bounded((self._fill_range(run, queue) for run in runs), min(len(runs), BATCHES_MAX))
 
-    async def _fill_run(self, run: range, queue: FetchQueue | None) -> None:
+    async def _fill_range(self, partitions: range, queue: FetchQueue | None) -> None:
+        """Find and close the gaps in consecutive partitions, one page of ids at a time. Raises RingChanged."""
         view = self._view
-        nodes = sorted({node for partition in run for node in view.holders_of(partition)})
-        after = self._start_of(run.start)
-        before = self._start_of(run.stop)
+        nodes = sorted({node for partition in partitions for node in view.holders_of(partition)})
+        after = self._start_of(partitions.start)
+        before = self._start_of(partitions.stop)
         while after < before:
             if (version := self._cluster.view.version) != view.version:
                 raise RingChanged(version)
             replies, stripes = await self._list_all(nodes, ListFragments(after, before, self._ring_version))
-            for partition in run:
+            for partition in partitions:
                 if not self._has_enough_sources(partition, replies):
-                    self._postpone(partition, replies, "give them up with `dynafs ring recover`")
+                    self._mark_incomplete(partition, replies, "give them up with `dynafs ring recover`")
+            # The replies end at different ids. Only the stripes before the earliest end are fully known.
             end = min((reply.end for reply in replies.values()), default=before)
             gaps = [self._gap(stripe, listed, replies) for stripe, listed in stripes.items() if stripe < end]
-            share = (_fraction(end) - _fraction(after)) * view.partition_count
-            await self._close_all([gap for gap in gaps if gap.wanted], share, queue)
+            progress = (_fraction(end) - _fraction(after)) * view.partition_count
+            await self._close_all([gap for gap in gaps if gap.wanted], progress, queue)
             after = end
 
     def _start_of(self, partition: int) -> bytes:
+        """Return the id prefix at which a partition begins."""
         count = self._view.partition_count
         return END if partition == count else (partition * leaves_per_partition(count)).to_bytes(2)
 
     async def _list_all(
         self, nodes: Sequence[str], request: ListFragments
     ) -> tuple[dict[str, ListedFragments], dict[bytes, list[Place]]]:
-        """Return the replies, and {stripe: where its fragments are}."""
+        """List the fragments at the nodes that are up. Return {node: its reply} and {stripe: its fragments}."""
         replies: dict[str, ListedFragments] = {}
         stripes: dict[bytes, list[Place]] = {}
 
@@ -153,6 +180,7 @@ class Fill:
         return replies, stripes
 
     def _has_enough_sources(self, partition: int, replies: Mapping[str, ListedFragments]) -> bool:
+        """Return whether enough holders have answered for the listing of a partition to count as complete."""
         state = self._view.state
         holders = (state.reading_ring.holders or state.newest.holders)[partition]
         intact = [node for node in holders if node in replies and not replies[node].is_refilling]
@@ -160,17 +188,23 @@ class Fill:
         return len(intact) >= DATA_SLOTS or all(node in replies or node in state.lost for node in holders)
 
     def _gap(self, stripe: bytes, listed: list[Place], replies: Mapping[str, ListedFragments]) -> _Gap:
+        """Return the gap of a stripe, limited to the fragments that can be copied or rebuilt now.
+
+        If the rest could be rebuilt with a holder that has not answered, the partition is marked incomplete.
+        """
         places = self._view.slots(stripe)
-        found = {one.piece_id for one in listed}
-        wanted = [one.piece_id for one in places if one.node == self._cluster.me and one not in listed]
-        if len(found) >= DATA_SLOTS or found.issuperset(wanted):
+        available = {place.piece_id for place in listed}
+        wanted = [place.piece_id for place in places if place.node == self._cluster.me and place not in listed]
+        if len(available) >= DATA_SLOTS or available.issuperset(wanted):
             return _Gap(wanted, listed)
         unseen = {piece_id for node, piece_id in places if node not in replies and self._may_return(node)}
-        if len(found | unseen) >= DATA_SLOTS:
-            self._postpone(self._view.partition_of(stripe), replies, "replace it")
-        return _Gap([one for one in wanted if one in found], listed)
+        if len(available | unseen) >= DATA_SLOTS:
+            self._mark_incomplete(self._view.partition_of(stripe), replies, "replace it")
+        copyable = [piece_id for piece_id in wanted if piece_id in available]
+        return _Gap(copyable, listed)
 
-    def _postpone(self, partition: int, replies: Mapping[str, ListedFragments], remedy: str) -> None:
+    def _mark_incomplete(self, partition: int, replies: Mapping[str, ListedFragments], remedy: str) -> None:
+        """Mark a partition incomplete, and tell the operator which holder it is waiting for."""
         self._incomplete.add(partition)
         node = min(set(self._view.holders_of(partition)) - replies.keys())
         self._job.note(
@@ -178,61 +212,86 @@ class Fill:
         )
 
     def _may_return(self, node: str) -> bool:
+        """Return whether a holder that has not answered is worth waiting for."""
         ring = self._view.ring
         return (node in ring.zones and node not in ring.vacated) or self._cluster.is_up(node)
 
-    async def _close_all(self, gaps: Sequence[_Gap], share: float, queue: FetchQueue | None) -> None:
-        """share: of the job's progress."""
+    async def _close_all(self, gaps: Sequence[_Gap], progress: float, queue: FetchQueue | None) -> None:
+        """Close or queue some gaps, and mark the partitions of those that fail as incomplete.
+
+        progress: the job's progress for all of them together.
+        """
         if not gaps:
-            self._job.progress.advance(share)
+            self._job.progress.advance(progress)
             return
-        part = share / len(gaps)
-        gaps_at: dict[str, list[_Gap]] = {}
+        progress_per_gap = progress / len(gaps)
+        gaps_by_source: dict[str, list[_Gap]] = {}
         if queue is not None:
-            direct = queue.split(len(gaps), part)
-            await self._put_off(gaps[direct:], queue)
-            gaps = gaps[:direct]
+            immediate_count = queue.split(len(gaps), progress_per_gap)
+            await self._enqueue(gaps[immediate_count:], queue)
+            gaps = gaps[:immediate_count]
         for gap in gaps:
-            gaps_at.setdefault(gap.source.node, []).append(gap)
-        for node, some in gaps_at.items():
-            for start in range(0, len(some), PAGE_CHUNKS):
-                failed = await self._close_page(node, some[start : start + PAGE_CHUNKS], part)
+            gaps_by_source.setdefault(gap.source.node, []).append(gap)
+        for node, source_gaps in gaps_by_source.items():
+            for start in range(0, len(source_gaps), PAGE_CHUNKS):
+                failed = await self._close_page(node, source_gaps[start : start + PAGE_CHUNKS], progress_per_gap)
                 self._incomplete.update(self._view.partition_of(gap.wanted[0]) for gap in failed)
 
-    async def _put_off(self, gaps: Sequence[_Gap], queue: FetchQueue) -> None:
-        later: dict[str, dict[bytes, Wanted]] = {}
+    async def _enqueue(self, gaps: Sequence[_Gap], queue: FetchQueue) -> None:
+        """Add gaps to the fetch queue, and remember their partitions for the second pass."""
+        by_source: dict[str, dict[bytes, Wanted]] = {}
         for gap in gaps:
             # One holder sets the order for all: they have stored their fragments at the same time.
             gap.listed.sort()
             for node, _ in gap.listed:
                 self._numbers.setdefault(node, len(self._numbers))
-            later.setdefault(gap.source.node, {})[gap.source.piece_id] = gap.packed(self._numbers)
+            by_source.setdefault(gap.source.node, {})[gap.source.piece_id] = gap.packed(self._numbers)
             self._queued.add(self._view.partition_of(gap.wanted[0]))
-        await queue.add(later)
+        await queue.add(by_source)
 
-    async def _close_queued(self, node: str, run: Sequence[Wanted], part: float, turn: asyncio.Lock) -> None:
+    def _reads_for_queued(self, _node: str, queued: Wanted) -> list[Place]:
+        return _Gap.unpacked(queued, list(self._numbers)).reads
+
+    async def _close_queued(self, node: str, run: Sequence[Wanted], progress: float, turn: asyncio.Lock) -> None:
         nodes = list(self._numbers)
-        await self._close_page(node, [_Gap.unpacked(one, nodes) for one in run], part, turn)
+        await self._close_page(node, [_Gap.unpacked(queued, nodes) for queued in run], progress, turn)
 
     async def _close_page(
-        self, node: str, gaps: Sequence[_Gap], share: float, turn: asyncio.Lock | None = None
+        self, node: str, gaps: Sequence[_Gap], progress: float, turn: asyncio.Lock | None = None
     ) -> Sequence[_Gap]:
-        """Return the gaps that are left. The next listing shows whether their stripes were removed meanwhile."""
+        """Close gaps whose source is `node`, and return those that stay open.
+
+        The next listing shows whether the stripes of those were removed meanwhile.
+
+        progress: the job's progress for each gap.
+        turn: passed on to `Window.run`.
+        """
         try:
             ask = partial(offered_chunks, self._cluster, node, [gap.source.piece_id for gap in gaps])
             offered = await self._window.call(self._job, ask)
         except DynafsError as error:
             self._job.note(error)
             return gaps
-        found = [(gap, offered[gap.source.piece_id]) for gap in gaps if gap.source.piece_id in offered]
+        closable = [gap for gap in gaps if gap.source.piece_id in offered]
+        offers = [offered[gap.source.piece_id] for gap in closable]
         moves = (
-            Move(partial(self._close, gap, one), len(gap.wanted) * one.size_bytes, SLOTS * one.size_bytes, share)
-            for gap, one in found
+            Move(
+                partial(self._close, gap, offer),
+                size_bytes=len(gap.wanted) * offer.size_bytes,
+                memory_bytes=SLOTS * offer.size_bytes,
+                progress=progress,
+            )
+            for gap, offer in zip(closable, offers, strict=True)
         )
-        failed = [found[number][0] for number in await self._window.run(self._job, moves, turn)]
+        failed_indexes = await self._window.run(self._job, moves, turn)
+        failed = [closable[index] for index in failed_indexes]
         return failed + [gap for gap in gaps if gap.source.piece_id not in offered]
 
     async def _close(self, gap: _Gap, offered: OfferedChunk) -> int:
+        """Store the missing fragments of one stripe, and return their total size.
+
+        offered: the references of `gap.source`, which name the uploads that use it. Each new fragment gets them too.
+        """
         for piece_id in gap.wanted:
             self._transfers.check_room(piece_id)
         try:
@@ -246,8 +305,8 @@ class Fill:
             return 0
         _, upload_id, key, _ = offered.references[0]
         puts = (
-            self._store.put_chunk(one, upload_id, key, body, keeps_release=True, is_followed=True)
-            for one, body in bodies.items()
+            self._store.put_chunk(wanted_id, upload_id, key, body, keeps_release=True, is_followed=True)
+            for wanted_id, body in bodies.items()
         )
         await asyncio.gather(*puts)
         for piece_id in bodies:
@@ -257,15 +316,18 @@ class Fill:
         return sum(map(len, bodies.values()))
 
     async def _make(self, gap: _Gap) -> dict[bytes, ChunkBytes]:
-        """Return {wanted id: body}. Raises ChunkUnavailable."""
+        """Copy the wanted fragments, or else rebuild them, and return {id: bytes}. Raises ChunkUnavailable."""
         sources = {piece_id: node for node, piece_id in gap.listed}
         if sources.keys() >= set(gap.wanted):
             with suppress(DynafsError):
-                read = partial(self._cluster.call, is_bulk=True)
-                return {one: (await read(sources[one], ReadChunk(one))).body for one in gap.wanted}
+                bodies: dict[bytes, ChunkBytes] = {}
+                for wanted_id in gap.wanted:
+                    answer = await self._cluster.call(sources[wanted_id], ReadChunk(wanted_id), is_bulk=True)
+                    bodies[wanted_id] = answer.body
+                return bodies
         chunk = await self._transfers.chunks.stripes.decode(gap.wanted[0], [])
         fragments = await self._transfers.compute(encode, *chunk)
-        return {one: fragments[slot_of(one)] for one in gap.wanted}
+        return {wanted_id: fragments[slot_of(wanted_id)] for wanted_id in gap.wanted}
 
 
 def listed_ids(request: ListFragments, reply: ListedFragments, body: bytes | bytearray) -> tuple[bytes, ...]:
@@ -276,12 +338,13 @@ def listed_ids(request: ListFragments, reply: ListedFragments, body: bytes | byt
 
 
 def _runs(partitions: Sequence[int]) -> Iterator[range]:
-    """Yield ascending partitions as ranges of neighbours."""
-    first = 0
-    for after, partition in enumerate(partitions, 1):
-        if after == len(partitions) or partitions[after] != partition + 1 or after - first == RUN_PARTITIONS:
-            yield range(partitions[first], partition + 1)
-            first = after
+    """Group ascending partitions into consecutive ranges of at most RUN_PARTITIONS."""
+    start_index = 0
+    for next_index, partition in enumerate(partitions, 1):
+        has_successor = next_index < len(partitions) and partitions[next_index] == partition + 1
+        if not has_successor or next_index - start_index == RUN_PARTITIONS:
+            yield range(partitions[start_index], partition + 1)
+            start_index = next_index
 
 
 def _fraction(position: bytes) -> float:

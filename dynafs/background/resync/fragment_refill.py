@@ -1,5 +1,8 @@
 """The job `fragments`: a node rebuilds the fragments that its disk has lost.
 
+An erasure-coded chunk is a "stripe" of fragments. Each fragment has a slot, which the ring assigns to a node, its
+"holder". A "fill" is one pass that finds and restores the fragments missing from this node's slots.
+
 Problem: an acknowledged stripe is complete, so fragments go missing only by damage. But no other node has the same
 ones, so no comparison of hash trees shows it.
 
@@ -48,13 +51,14 @@ class FragmentRefill:
         disk.observe(self._on_loss)
 
     def _begin(self) -> None:
+        """Mark all partitions as unfilled, and schedule a run."""
         self._unfilled = set(range(self._cluster.view.partition_count))
         self._began_s = self._cluster.loop.time()
         self.wake()
 
     @property
     def _counts_from_s(self) -> float:
-        """A fill that begins earlier does not count. The peers that a fill meets may put this off."""
+        """The earliest loop time at which a fill may begin and count. A peer with longer timeouts can postpone it."""
         return self._began_s + self._cluster.limits.after_loss_s if self._is_lost else self._began_s
 
     def _on_loss(self) -> None:
@@ -73,11 +77,14 @@ class FragmentRefill:
         return self._is_lost and self._cluster.view.has_holders
 
     def is_refilling_between(self, after: bytes, before: bytes) -> bool:
-        """Return the same for a range of ids."""
-        first, last = (self._cluster.view.partition_of(one.ljust(4, b"\0")) for one in (after, before))
+        """Return whether fragments that were lost with a disk may still be missing in a range of ids."""
+        view = self._cluster.view
+        first = view.partition_of(after.ljust(4, b"\0"))
+        last = view.partition_of(before.ljust(4, b"\0"))
         return self._is_lost and not self._unfilled.isdisjoint(range(first, last + 1))
 
     async def _run(self, job: Job) -> None:
+        """Fill the unfilled partitions, schedule a retry with backoff if any remain, and replace damaged fragments."""
         if not self._cluster.view.has_holders:
             return
         job.run_soon(self._settings.anti_entropy_interval_s)
@@ -90,18 +97,20 @@ class FragmentRefill:
             self.wake()
         finally:
             if self._unfilled or self._is_lost:
-                job.run_soon(max(self._counts_from_s - self._cluster.loop.time(), 0) or self._retry_s)
+                wait_s = self._counts_from_s - self._cluster.loop.time()
+                job.run_soon(wait_s if wait_s > 0 else self._retry_s)
                 self._retry_s = min(2 * self._retry_s, self._settings.handoff_interval_s)
         await self._scrubber.retry_quarantined(job)
 
     async def _fill(self, job: Job) -> None:
+        """Run one fill, and record its result unless it began too early to count. Raises RingChanged."""
         cluster = self._cluster
         began_s = self._cluster.loop.time()
         if self._is_lost:
             # The slots may be other ones by now.
             await cluster.catch_up([node for node in cluster.others if cluster.is_up(node)])
         view = cluster.view
-        own = [one for one in self._unfilled if cluster.me in view.holders_of(one)]
+        own = [partition for partition in self._unfilled if cluster.me in view.holders_of(partition)]
         incomplete = await Fill(job, cluster, self._store, self._transfers).run(own)
         if cluster.view is not view:
             raise RingChanged(cluster.view.version)
@@ -111,4 +120,5 @@ class FragmentRefill:
         self._unfilled = incomplete
         if self._is_lost and not incomplete:
             await self._store.put_fact(REFILLED_FACT, self._disk.generation.encode())
+            # Another loss may have been noticed during that write.
             self._is_lost = bool(self._unfilled)

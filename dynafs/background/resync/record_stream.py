@@ -1,5 +1,8 @@
 """Record streams: a node with a new disk copies a peer's records in key order, which is how both indexes store them.
 
+This module has both ends: `copy` requests pages of records, and `serve` answers. A request selects records by a bit map
+with one bit for each Merkle tree leaf, that is, for each small range of key hashes.
+
 In a large cluster, two nodes share few of their partitions. The peer then looks the records up through its tree, or a
 single new disk would make every node read all that it has. It does the same if only a few leaves are wanted.
 
@@ -31,14 +34,14 @@ from dynafs.wire.messages.records import PulledRecords, PullRecords
 PAGE_RECORDS = 2048
 #: Records merged before client requests get their turn.
 SLICE_RECORDS = 64
-#: The same for records that are new here, which cost less.
+#: Records that are new here, and so cost less, are stored in batches of this many.
 ADOPTED_RECORDS = 256
 #: If two nodes share less than this part of a node's partitions, its records are looked up rather than scanned.
 SCANNED_SHARE_MIN = 1 / 3
-#: The same if the peer wants less than this part of the leaves that both own. A look-up may cost a seek.
+#: They are also looked up if the peer wants less than this part of the shared leaves. A lookup may cost a seek.
 SCANNED_LEAVES_MIN = 1 / 64
-#: Before the key in a position in the order of the tree. It sorts before all keys, so a node that does not know it
-#: starts again.
+#: The prefix of a position in a stream that follows the order of the tree instead of that of the keys. It sorts before
+#: all keys, so a node that does not know the prefix starts from the beginning.
 _IN_TREE = b"\0\0"
 
 _Writes = list["asyncio.Future[None]"]
@@ -57,11 +60,13 @@ def leaf_bits(leaves: Iterable[int]) -> bytes:
 
 
 def partition_bits(partitions: Iterable[int], span: int) -> int:
-    """Return that bit map as an integer, for partitions of `span` leaves. A loop over all leaves would take 30 ms."""
-    return sum(((1 << span) - 1) << (one * span) for one in partitions)
+    """Return the `leaf_bits` of whole partitions of `span` leaves, as an integer. A loop over leaves takes 30 ms."""
+    one_partition = (1 << span) - 1
+    return sum(one_partition << (partition * span) for partition in partitions)
 
 
 def _is_wanted(bits: bytes, leaf: int) -> bool:
+    """Return whether a bit map selects a leaf. An empty one selects all."""
     return not bits or bool(bits[leaf >> 3] >> (leaf & 7) & 1)
 
 
@@ -71,7 +76,11 @@ class RecordStream:
     def __init__(
         self, cluster: Cluster, store: Store, disk: DiskHistory, window: Window, adopt: Adopt, merge: Merge
     ) -> None:
-        """merge: merges a peer's record into the local one."""
+        """Create the stream service of a node.
+
+        adopt: stores a batch of records that are new here, and returns the write and the records that need a merge.
+        merge: merges a peer's record into the local one.
+        """
         self._cluster = cluster
         self._store = store
         self._disk = disk
@@ -88,10 +97,11 @@ class RecordStream:
         start: bytes = b"",
         last: bytes | None = None,
     ) -> None:
-        """Return when the records that a peer has for this node are durable here. Raises DynafsError.
+        """Copy the records that a peer has for this node, and return when they are durable. Raises DynafsError.
 
-        leaves: from `leaf_bits`, empty for all. on_reply: called with each reply, before its records are merged.
-        start, last: only the keys after one and up to the other.
+        leaves: the result of `leaf_bits`, or empty for all leaves.
+        on_reply: called with each reply, before its records are merged.
+        start, last: only keys with `start < key <= last` are copied.
         """
         after: bytes | None = start
         # A page is fetched while the one before it is written.
@@ -101,7 +111,8 @@ class RecordStream:
                 earlier = len(writes)
                 fetch = partial(self._fetch, node, after, last, leaves, writes, job, on_reply)
                 after = await self._window.call(job, fetch, PAGE_SIZE_BYTES_MAX)
-                for write in writes[:earlier] if after is not None else writes:
+                due_writes = writes if after is None else writes[:earlier]
+                for write in due_writes:
                     await write
                 del writes[:earlier]
         except BaseException:
@@ -119,7 +130,7 @@ class RecordStream:
         job: Job | None,
         on_reply: OnReply | None,
     ) -> bytes | None:
-        """Merge a page and add its writes; return where the next one begins."""
+        """Fetch and merge one page, appending its pending writes to `writes`. Return the next position, or None."""
         limit = self._window.page_rows(PAGE_RECORDS)
         answer = await self._cluster.call(node, PullRecords(after, limit, self._disk.generation, leaves), is_bulk=True)
         if on_reply is not None:
@@ -128,7 +139,8 @@ class RecordStream:
         following = answer.message.after
         if last is not None:
             rows = [row for row in rows if row[0] <= last]
-            following = None if following is None or following >= last else following
+            if following is not None and following >= last:
+                following = None
         if rows:
             await self._merge_page(node, rows, writes)
         if job is not None:
@@ -138,18 +150,20 @@ class RecordStream:
         return following
 
     async def _merge_page(self, node: str, rows: Sequence[_Row], writes: _Writes) -> None:
-        async with self._store.watch_keys([key for key, _ in rows]) as taken:
+        """Store the new records of a page in batches, and merge the others one by one."""
+        async with self._store.watch_keys([key for key, _ in rows]) as existing_keys:
             for start in range(0, len(rows), ADOPTED_RECORDS):
-                some = rows[start : start + ADOPTED_RECORDS]
+                batch = rows[start : start + ADOPTED_RECORDS]
                 await asyncio.sleep(0)
                 check_in(self._cluster.view, node)
-                write, rest = self._adopt(some, taken)
+                write, to_merge = self._adopt(batch, existing_keys)
                 if write is not None:
                     writes.append(write)
-                for first in range(0, len(rest), SLICE_RECORDS):
-                    await self._merge_slice(node, rest[first : first + SLICE_RECORDS], writes)
+                for first in range(0, len(to_merge), SLICE_RECORDS):
+                    await self._merge_slice(node, to_merge[first : first + SLICE_RECORDS], writes)
 
     async def _merge_slice(self, node: str, rows: Sequence[_Row], writes: _Writes) -> None:
+        """Merge the records that differ from the local ones. If any is refused, raise the last error at the end."""
         # Else a cold index would hold up the event loop once for each record.
         await (self._store.load_records(key for key, _ in rows) or asyncio.sleep(0))
         check_in(self._cluster.view, node)
@@ -170,48 +184,61 @@ class RecordStream:
         if len(leaves) not in (0, LEAF_COUNT // 8):
             raise RequestInvalid("leaves", f"must be empty, or have a bit for each of {LEAF_COUNT} leaves")
         knows_other = await self._disk.note_generation(peer, request.generation)
-        own = self._disk.generation, self._disk.heals_by_default
+        disk_fields = self._disk.generation, self._disk.heals_by_default
         if peer not in self._cluster.view.nodes or (leaves and not any(leaves)):
             # A node that has yet to join owns nothing.
-            return Answer(PulledRecords(None, knows_other, *own), msgspec.msgpack.encode([]))
+            return Answer(PulledRecords(None, knows_other, *disk_fields), msgspec.msgpack.encode([]))
         page = await self._page(peer, request)
         rows = self._wanted(page.rows, peer, leaves)
-        return Answer(PulledRecords(page.after, knows_other, *own), msgspec.msgpack.encode(rows))
+        return Answer(PulledRecords(page.after, knows_other, *disk_fields), msgspec.msgpack.encode(rows))
 
     def _wanted(self, rows: list[_Row], peer: str, leaves: bytes) -> list[_Row]:
+        """Return the records that the peer owns and has asked for."""
         view = self._cluster.view
-        if view.is_stable and view.ring.loads.get(peer) == view.partition_count and not leaves.strip(b"\xff"):
+        wants_all_leaves = not leaves.strip(b"\xff")
+        if wants_all_leaves and view.is_stable and view.ring.loads.get(peer) == view.partition_count:
             return rows
         places = ((row, file_hash(row[0])) for row in rows)
         return [row for row, place in places if _is_wanted(leaves, leaf_of(place)) and peer in view.owners(place)]
 
     async def _page(self, peer: str, request: PullRecords) -> RecordScan:
         """Return the next records that the peer may want. A stream keeps the order in which it began."""
-        view = self._cluster.view
         after = request.after
         limit = min(request.limit, PAGE_RECORDS)
-        if not limit or not (after.startswith(_IN_TREE) if after else self._wants_little(peer, request.leaves)):
-            return await self._store.scan_records(after, limit)
-        after = after.removeprefix(_IN_TREE)
+        if limit:
+            is_in_tree_order = after.startswith(_IN_TREE) if after else self._wants_little(peer, request.leaves)
+            if is_in_tree_order:
+                return await self._page_from_tree(peer, request.leaves, after.removeprefix(_IN_TREE), limit)
+        return await self._store.scan_records(after, limit)
+
+    async def _page_from_tree(self, peer: str, wanted_leaves: bytes, after: bytes, limit: int) -> RecordScan:
+        """Return the records that follow the key `after` in the order of the tree."""
+        view = self._cluster.view
         span = leaves_per_partition(view.partition_count)
         first = leaf_of(file_hash(after)) if after else 0
-        # All its partitions, because this node may hold records for their owners.
-        owned = [one * span for one in range(first // span, view.partition_count) if peer in view.owners_of(one)]
-        sums = zip(owned, await self._store.tree_sums("records", owned, span), strict=True)
-        leaves = (leaf for start, total in sums if any(total) for leaf in range(start, start + span))
-        later = [leaf for leaf in leaves if leaf > first and _is_wanted(request.leaves, leaf)]
-        keys = [key for key, _ in await self._store.scan_leaves("records", [first, *later], after, limit)]
+        # Search all the peer's partitions, not only shared ones: this node may hold records for their owners.
+        partitions = range(first // span, view.partition_count)
+        starts = [partition * span for partition in partitions if peer in view.owners_of(partition)]
+        sums = await self._store.tree_sums("records", starts, span)
+        leaves = [first]
+        for start, total in zip(starts, sums, strict=True):
+            if any(total):  # the sum of an empty partition is all zeros
+                leaves += [
+                    leaf for leaf in range(start, start + span) if leaf > first and _is_wanted(wanted_leaves, leaf)
+                ]
+        keys = [key for key, _ in await self._store.scan_leaves("records", leaves, after, limit)]
         rows = await self._look_up(keys)
         is_end = len(rows) == len(keys) and len(keys) < limit
-        return RecordScan([row for row in rows if row[1]], None if is_end else _IN_TREE + rows[-1][0])
+        next_position = None if is_end else _IN_TREE + rows[-1][0]
+        return RecordScan([(key, data) for key, data in rows if data], next_position)
 
     def _wants_little(self, peer: str, leaves: bytes) -> bool:
         """Return whether it costs less to look a peer's records up than to scan all."""
         if not leaves:
             return False
         ring = self._cluster.ring
-        own = [one for one, owners in enumerate(ring.owners) if self._cluster.me in owners]
-        shared = [one for one in own if peer in ring.owners[one]]
+        own = [partition for partition, owners in enumerate(ring.owners) if self._cluster.me in owners]
+        shared = [partition for partition in own if peer in ring.owners[partition]]
         span = leaves_per_partition(ring.partition_count)
         wanted = (int.from_bytes(leaves, "little") & partition_bits(shared, span)).bit_count()
         return len(shared) < SCANNED_SHARE_MIN * len(own) or wanted < SCANNED_LEAVES_MIN * span * len(shared)
@@ -221,9 +248,9 @@ class RecordStream:
         rows: list[tuple[bytes, bytes]] = []
         size_bytes = 0
         for start in range(0, len(keys), SLICE_RECORDS):
-            some = keys[start : start + SLICE_RECORDS]
-            await (self._store.load_records(some) or asyncio.sleep(0))
-            for key in some:
+            batch = keys[start : start + SLICE_RECORDS]
+            await (self._store.load_records(batch) or asyncio.sleep(0))
+            for key in batch:
                 rows.append((key, self._store.read_record(key)))
                 size_bytes += len(rows[-1][1])
                 if size_bytes >= PAGE_SIZE_BYTES_MAX:

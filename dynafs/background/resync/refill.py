@@ -45,8 +45,9 @@ from dynafs.wire.messages.records import PulledRecords, PullRecords
 
 log = get_logger()
 
-#: Pause between checks for peers that came up, and the longest pause after a failed pull.
+#: Pause between checks for peers that came up.
 LOOK_S = 0.05
+#: The longest pause after a failed pull.
 RETRY_S_MAX = 2.0
 #: How early a timer may fire.
 TIMER_ERROR_S = 0.001
@@ -67,10 +68,13 @@ class Refill:
         founding: Founding,
         lost_writes: LostWrites,
     ) -> None:
-        """note_loss: called with the evidence of a lost disk."""
+        """Prepare the refill, which `start` begins.
+
+        note_loss: called with a description of the evidence when a peer shows that this node has lost a disk.
+        """
         self._cluster = cluster
         self._lost_writes = lost_writes
-        #: awaited before a refill ends after which some chunks may be on no node
+        #: awaited just before the refill ends, if some chunks may have been lost on all nodes
         self.on_doubtful_chunks: Callable[[], Awaitable[None]] | None = None
         self._trees = trees
         self._disk = disk
@@ -104,8 +108,12 @@ class Refill:
             self.start()
 
     async def _work(self) -> None:
-        # Else a lone founder would take its disk for a new one at its first restart with peers.
-        while self._founds_alone and self._disk.is_first and not await self._try(self._disk.complete()):  # noqa: ASYNC110
+        """Refill if necessary, and then keep exchanging generations with new peers until cancelled."""
+        # A node that founds a cluster alone marks its disk complete. Otherwise, it would take the disk for a new one
+        # at its first restart with peers.
+        while self._founds_alone and self._disk.is_first:
+            if await self._try(self._disk.complete()):
+                break
             await asyncio.sleep(RETRY_S_MAX)
         if self._disk.must_refill:
             await self._run()
@@ -117,12 +125,13 @@ class Refill:
 
     async def _exchange_generations(self) -> None:
         """Send every new peer an empty pull request, so that both sides store each other's generation."""
-        for node in [one for one in self._cluster.others if not self._disk.has_generation(one)]:
+        for node in [peer for peer in self._cluster.others if not self._disk.has_generation(peer)]:
             with suppress(DynafsError):
                 answer = await self._cluster.call(node, PullRecords(b"", 0, self._disk.generation))
                 await self._note_generations(node, answer.message)
 
     async def _note_generations(self, node: str, reply: PulledRecords) -> None:
+        """Store a peer's generation. If the peer remembers another one of this node, report the loss of a disk."""
         if reply.knows_other and not self._disk.is_lost:
             # This cancels the calling task, by `_restart`.
             self._note_loss(f"{node} remembers another disk of this node")
@@ -134,6 +143,7 @@ class Refill:
         await cancel_and_wait(self._task)
 
     async def _run(self) -> None:
+        """Wait for requests from before a loss to end, and then pull from peers until the refill is complete."""
         self._began_s = self._cluster.loop.time()
         if self._disk.is_lost:
             while (left_s := self._wait_left_s()) > 0:  # noqa: ASYNC110  the wait may grow
@@ -145,14 +155,15 @@ class Refill:
         self._headway.clear()
         pause_s = LOOK_S
         while True:
-            done = [await self._try(self._pull(node)) for node in self._cluster.others if self._can_pull(node)]
+            successes = [await self._try(self._pull(node)) for node in self._cluster.others if self._can_pull(node)]
             if self._is_enough() and await self._try(self._finish()):
                 log.info("node.refilled", pulled=self._disk.pulled, is_lost=self._disk.is_lost)
                 return
-            pause_s = LOOK_S if all(done) else min(2 * pause_s, RETRY_S_MAX)
+            pause_s = LOOK_S if all(successes) else min(2 * pause_s, RETRY_S_MAX)
             await asyncio.sleep(pause_s)
 
     async def _prepare(self) -> None:
+        """Record a loss, and remove deleted files from a rolled-back disk. Raises DynafsError if it must wait."""
         await self._disk.keep_loss()
         if self._disk.is_unchecked_copy:
             raise ReplicaIncomplete(self._cluster.others)
@@ -173,6 +184,7 @@ class Refill:
         return node not in self._disk.pulled and self._cluster.is_up(node) and not self._wait_left_s()
 
     def _is_enough(self) -> bool:
+        """Return whether enough peers have been pulled from for this node to answer reads."""
         if self._founding.has_unknown_peers:
             return False
         if all(node in self._disk.pulled for node in self._cluster.witnesses):
@@ -191,6 +203,7 @@ class Refill:
         return True
 
     async def _finish(self) -> None:
+        """Mark the disk as complete. After a loss, first recover the ring state and check for lost data."""
         if self._disk.is_lost:
             await self._consensus.recover(self._cluster.others)
             self._lost_writes.judge()
@@ -202,13 +215,15 @@ class Refill:
         was_rolled_back = self._disk.is_rolled_back
         await self._disk.complete()
         if was_rolled_back:
-            # They may have cached a bucket that was made again while this disk was missing, without its Deny.
-            # One that does not answer starts without a cache, or drops it when it returns.
+            # Nodes may have cached a bucket that was created again while this disk was missing, without its Deny rules.
+            # A node that does not answer starts without a cache, or drops it when it returns.
             await self._cluster.ask_all([self._cluster.me, *self._cluster.others], DropBuckets())
 
     def _may_have_lost_chunks(self) -> bool:
-        """The search for them reads the records of the whole cluster, so one replaced disk among intact ones does
-        without it."""
+        """Return whether to search for chunks that no node has any more.
+
+        The search reads the records of the whole cluster, so it is skipped for one replaced disk among intact ones.
+        """
         return self._disk.is_rolled_back or self._disk.loss.is_shared or self._cluster.view.n == 1
 
     async def _pull(self, node: str) -> None:
@@ -218,15 +233,18 @@ class Refill:
         await self._disk.note_pulled(node)
 
     async def _wanted_leaves(self, node: str) -> bytes:
-        """Return the leaves that differ in the partitions that both nodes own, and all leaves of the others: the peer
-        decides which ones this node owns, and may hold records for other owners."""
+        """Return the bit map of the Merkle tree leaves to pull from a peer.
+
+        In partitions that both nodes own, these are the leaves that differ. In the other partitions all leaves are
+        requested, because the peer decides which ones this node owns, and may hold records for other owners.
+        """
         view = self._cluster.view
         both = {self._cluster.me, node}
-        shared = [one for one in range(view.partition_count) if both.issubset(view.owners_of(one))]
+        shared = [partition for partition in range(view.partition_count) if both.issubset(view.owners_of(partition))]
         span = leaves_per_partition(view.partition_count)
-        others = partition_bits(set(range(view.partition_count)).difference(shared), span)
+        unshared_bits = partition_bits(set(range(view.partition_count)).difference(shared), span)
         differing = leaf_bits(await self._trees.differing("records", node, shared))
-        return (others | int.from_bytes(differing, "little")).to_bytes(len(differing), "little")
+        return (unshared_bits | int.from_bytes(differing, "little")).to_bytes(len(differing), "little")
 
     async def _on_reply(self, node: str, reply: PulledRecords) -> None:
         await self._note_generations(node, reply)

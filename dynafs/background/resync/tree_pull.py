@@ -1,10 +1,12 @@
-"""Tree pull: a node copies what other nodes have in some partitions and it lacks. Refills and ring changes use it.
+"""Copies the records and chunks that a node lacks from its peers, the "sources". Refills and ring changes use it.
 
-The leaves that differ are worked on in batches, several at a time, while the comparison goes on. What more than one
-source has is fetched once, and the sources share the load; if one does not deliver, the next is asked. Records are
-merged, chunks are verified when they are stored. A partition is complete for a source when nothing that it listed is
-missing here, durably. Most chunks wait in a `fetch_queue` for the end of the comparison, which is then repeated. So
-is a comparison that finds most records missing, after a `bulk_copy`.
+The node compares its Merkle trees with those of the sources, and works on the differing leaves in concurrent batches
+while the comparison goes on. What several sources have is fetched once, and they share the load; if one fails, the next
+is asked. Records are merged, and chunks are verified when they are stored. A partition is complete for a source when
+everything that the source listed is durable here.
+
+Two shortcuts speed up a large pull. If most records are missing, they are streamed (`bulk_copy`). Most chunks wait in a
+`fetch_queue`, to be read in disk order. Either may miss something, so the comparison is repeated afterwards.
 """
 
 import asyncio
@@ -42,7 +44,11 @@ class _MostAreMissing(Exception):
 
 
 class _Entry(NamedTuple):
-    """item: a record's key, or a chunk's id. digest: of the record, empty for a chunk."""
+    """An entry of a Merkle tree leaf.
+
+    item: a record's key, or a chunk's id.
+    digest: the record's digest, empty for a chunk.
+    """
 
     item: bytes
     digest: bytes
@@ -61,8 +67,12 @@ class TreePull:
         ring_version: int = 0,
         stream: RecordStream | None = None,
     ) -> None:
-        """merge: merges a peer's record into the local one. ring_version: that sources must have, 0 for any. stream:
-        for records, if many are missing."""
+        """Prepare a pull under the current ring.
+
+        merge: merges a peer's record into the local one.
+        ring_version: the ring version that sources must have, 0 for any.
+        stream: if given, it is used at most once, when most records turn out to be missing.
+        """
         self._stream = stream
         self._job = job
         self._cluster = cluster
@@ -90,11 +100,14 @@ class TreePull:
             elif await self._pull_in_order(asked):
                 await self._trees.in_batches(kind, asked, self._pull_leaves, self._give_up)
         return {
-            node: [one for one in partitions if node not in self.errors and one not in self._failed[node]]
+            node: [
+                partition for partition in partitions if node not in self.errors and partition not in self._failed[node]
+            ]
             for node, partitions in sources.items()
         }
 
     async def _pull_records(self, sources: Mapping[str, Sequence[int]]) -> None:
+        """Pull the differing records. If most are missing, stream them first and then compare again."""
         try:
             await self._trees.in_batches("records", sources, self._pull_leaves, self._give_up)
         except _MostAreMissing:
@@ -102,7 +115,7 @@ class TreePull:
             self._stream = None
             assert stream is not None
             holders: dict[int, list[str]] = {}
-            for node in (one for one in sources if one not in self.errors):
+            for node in (source for source in sources if source not in self.errors):
                 for partition in sources[node]:
                     holders.setdefault(partition, []).append(node)
             copy = BulkCopy(self._job, stream, self._trees, self._on_page)
@@ -110,7 +123,7 @@ class TreePull:
             await self._pull_records(sources)
 
     async def _wait_for_sync(self) -> None:
-        """The trees also show records whose sync is under way, or has failed. Raises StoreError."""
+        """Sync all records: the trees also show those whose sync is pending or has failed. Raises StoreError."""
         if self._store.unwritten_keys():
             await self._store.put_fact(SYNC_FACT, b"")
 
@@ -125,17 +138,18 @@ class TreePull:
         """Pull chunks through a queue; return whether it was used, so that some may be missing unnoticed."""
         with closing(FetchQueue(self._job, self._cluster, self._store, self._window)) as queue:
             await self._trees.in_batches("chunks", sources, partial(self._pull_leaves, queue=queue), self._give_up)
-            await queue.drain(self._take_run, lambda node, one: [Place(node, one.piece_id)])
+            await queue.drain(self._take_run, lambda node, wanted: [Place(node, wanted.piece_id)])
             return queue.count > 0
 
     async def _take_run(self, node: str, run: Sequence[Wanted], part: float, turn: asyncio.Lock) -> None:
-        await self._take_chunks(node, [_Entry(one.piece_id, b"") for one in run], part, turn)
+        await self._take_chunks(node, [_Entry(wanted.piece_id, b"") for wanted in run], part, turn)
 
     def _give_up(self, node: str, error: DynafsError) -> None:
         self._job.note(error)
         self.errors[node] = error
 
     async def _pull_leaves(self, kind: str, batch: Ranges, queue: FetchQueue | None = None) -> None:
+        """Fetch or queue the entries that this node lacks in a batch of leaves. Raises _MostAreMissing, RingChanged."""
         self._check_ring()
         holders: dict[_Entry, list[str]] = {}
         leaves = (await self._trees.read_all(kind, batch, self._give_up)).values()
@@ -146,19 +160,27 @@ class TreePull:
         if not holders:
             self._job.progress.advance(batch.part)
             return
-        are_many = kind == "records" and len(holders) >= STREAMED_MIN * batch.part > 0
+        # The batch is a sample of the whole pull, so the threshold is scaled by its share.
+        threshold = STREAMED_MIN * batch.part
+        are_many = kind == "records" and 0 < threshold <= len(holders)
         if are_many and self._stream is not None and len(holders) > sum(len(leaf.own) for leaf in leaves):
             raise _MostAreMissing
         part = batch.part / len(holders)
         if queue is not None:
             later: dict[str, dict[bytes, Wanted]] = {}
-            for entry in list(holders)[queue.split(len(holders), part) :]:
+            immediate_count = queue.split(len(holders), part)
+            for entry in list(holders)[immediate_count:]:
                 for node in holders.pop(entry):
                     later.setdefault(node, {})[entry.item] = Wanted(entry.item)
             await queue.add(later)
         await self._take_all(kind, holders, part)
 
     async def _take_all(self, kind: str, holders: Mapping[_Entry, list[str]], part: float) -> None:
+        """Fetch each entry, trying one of its holders per round, and note the partitions of those that fail.
+
+        holders: {entry: the sources that have it}. The lists are emptied.
+        part: the job's progress for each entry, which only the first round reports.
+        """
         failed: dict[_Entry, list[str]] = {}
         while holders:
             turns = _take_turns(holders)
@@ -178,14 +200,17 @@ class TreePull:
                 self._failed[node].add(self._view.partition_of(place_of(kind, entry.item)))
 
     async def _take_records(self, node: str, entries: Sequence[_Entry], part: float) -> dict[_Entry, bool]:
-        """Merge a source's records into the local ones. Return {entry: whether it was copied}, without those that the
-        source does not have any more. part: of the job's progress for each."""
+        """Merge a source's records into the local ones, advancing the job by `part` for each.
+
+        Returns {entry: whether it was copied}, without the entries that the source no longer has.
+        """
         outcome: dict[_Entry, bool] = {}
-        moves = (Move(partial(self._take_record, node, one, outcome), progress=part) for one in entries)
+        moves = (Move(partial(self._take_record, node, entry, outcome), progress=part) for entry in entries)
         failed = await self._window.run(self._job, moves)
-        return outcome | {entries[number]: False for number in failed}
+        return outcome | {entries[index]: False for index in failed}
 
     async def _take_record(self, node: str, entry: _Entry, outcome: dict[_Entry, bool]) -> int:
+        """Merge one record and return its size. Mark it as copied in `outcome` if it is the one that was listed."""
         await load_rows(self._store.load_records, [entry.item])
         try:
             data = await pull_record(self._cluster, self._merge, node, entry.item)
@@ -209,21 +234,22 @@ class TreePull:
         for start in range(0, len(entries), PAGE_CHUNKS):
             page = entries[start : start + PAGE_CHUNKS]
             try:
-                ask = partial(offered_chunks, self._cluster, node, [one.item for one in page])
+                ask = partial(offered_chunks, self._cluster, node, [entry.item for entry in page])
                 offered = await self._window.call(self._job, ask)
             except DynafsError as error:
                 self._job.note(error)
                 outcome |= dict.fromkeys(page, False)
                 offered = {}
             # Without any reference, the source has removed the chunk since it was listed.
-            found = [(entry, offered[entry.item]) for entry in page if entry.item in offered]
-            self._job.progress.advance(part * (len(page) - len(found)))
+            available = [(entry, offered[entry.item]) for entry in page if entry.item in offered]
+            self._job.progress.advance(part * (len(page) - len(available)))
             moves = (
-                Move(partial(self._take_chunk, node, entry, one, outcome), one.size_bytes, one.memory_bytes, part)
-                for entry, one in found
+                Move(partial(self._take_chunk, node, entry, offer, outcome), offer.size_bytes, offer.memory_bytes, part)
+                for entry, offer in available
             )
-            for number in await self._window.run(self._job, moves, turn):
-                outcome[found[number][0]] = False
+            for index in await self._window.run(self._job, moves, turn):
+                failed_entry, _ = available[index]
+                outcome[failed_entry] = False
         return outcome
 
     async def _take_chunk(self, node: str, entry: _Entry, offered: OfferedChunk, outcome: dict[_Entry, bool]) -> int:
@@ -240,8 +266,9 @@ def _lacking(own: Rows, theirs: Rows) -> list[_Entry]:
 
 
 def _take_turns(holders: Mapping[_Entry, list[str]]) -> dict[str, list[_Entry]]:
-    """Remove one holder of each entry, evenly; return {holder: its entries}."""
+    """Assign each entry to one of its holders, round-robin, and take that holder off the entry's list."""
     turns: dict[str, list[_Entry]] = {}
     for number, (entry, nodes) in enumerate(holders.items()):
-        turns.setdefault(nodes.pop(number % len(nodes)), []).append(entry)
+        holder = nodes.pop(number % len(nodes))
+        turns.setdefault(holder, []).append(entry)
     return turns
