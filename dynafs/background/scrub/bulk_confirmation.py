@@ -1,4 +1,9 @@
-"""Confirms the references of many small files in a few requests, and tells which of them need a closer look."""
+"""Checks the chunks of many small files in a few requests, so that `record_walk` need not check each file by itself.
+
+A chunk's "reference" names an upload that uses it. Confirming a reference renews it, which protects the chunk from
+garbage collection, and the reply tells whether the node has the chunk. A chunk may be stored as whole copies, or as a
+"stripe" of erasure-coded fragments.
+"""
 
 from collections.abc import Mapping, Sequence
 from functools import partial
@@ -25,7 +30,7 @@ FILE_CHUNKS_MAX = 16
 
 
 class _Use(NamedTuple):
-    """One chunk of one version. key: of its record."""
+    """One chunk of one version. `key` is that of the version's record."""
 
     key: bytes
     upload_id: bytes
@@ -34,7 +39,7 @@ class _Use(NamedTuple):
 
 
 class BulkConfirmation:
-    """Asks on behalf of a job. It repairs nothing but references."""
+    """Confirms references for a job. It finds missing chunks, but leaves their repair to the caller."""
 
     def __init__(self, cluster: Cluster, window: Window, job: Job) -> None:
         self._cluster = cluster
@@ -42,8 +47,11 @@ class BulkConfirmation:
         self._job = job
 
     async def unsettled(self, files: Sequence[tuple[bytes, Version]]) -> set[bytes]:
-        """Return the keys of those versions that are too large, or of which a node that is up did not confirm a copy or
-        fragment that it should have."""
+        """Confirm the references of (key, version) pairs, and return the keys that need a check of their own.
+
+        Those are the files with too many chunks, and those for which a node that is up did not confirm a copy or
+        fragment that it should have.
+        """
         view = self._cluster.view
         keys: set[bytes] = set()
         uses: list[_Use] = []
@@ -54,23 +62,32 @@ class BulkConfirmation:
                 keys.add(key)
             else:
                 is_codable = view.has_holders and may_be_coded(version)
-                uses += [_Use(key, version.upload_id, one, is_codable) for one in ids]
+                uses += [_Use(key, version.upload_id, chunk_id, is_codable) for chunk_id in ids]
         owners = {use: [Place(node, use.chunk_id) for node in view.owners(use.chunk_id)] for use in uses}
-        lacking = [use for use, copies in (await self._ask(owners)).items() if copies.lacking]
+        copies = await self._ask(owners)
+        lacking = [use for use, presence in copies.items() if presence.lacking]
+        # A missing copy is no fault if the chunk is stored as fragments instead.
         stripes = await self._ask({use: view.slots(use.chunk_id) for use in lacking if use.may_be_coded})
-        return keys | {use.key for use in lacking if use not in stripes or not stripes[use].replaces_copies}
+        for use in lacking:
+            if use not in stripes or not stripes[use].replaces_copies:
+                keys.add(use.key)
+        return keys
 
     async def _ask(self, places: Mapping[_Use, Sequence[Place]]) -> dict[_Use, Presence]:
-        found = {use: Presence() for use in places}
+        """Confirm each chunk at those of its places that are up, and return where it is present and where not."""
+        presence = {use: Presence() for use in places}
         rows_of: dict[str, list[tuple[_Use, Place]]] = {}
-        for use, some in places.items():
-            for place in some:
+        for use, chunk_places in places.items():
+            for place in chunk_places:
                 rows_of.setdefault(place.node, []).append((use, place))
 
         async def confirm(node: str, rows: Sequence[tuple[_Use, Place]]) -> int:
             for (use, place), state in zip(rows, await self._states(node, rows), strict=True):
-                (found[use].present if state == "present" else found[use].lacking).append(place)
-            return 0
+                if state == "present":
+                    presence[use].present.append(place)
+                else:
+                    presence[use].lacking.append(place)
+            return 0  # bytes moved
 
         moves = [
             Move(partial(confirm, node, rows[start : start + PAGE_REFERENCES]))
@@ -79,10 +96,13 @@ class BulkConfirmation:
             for start in range(0, len(rows), PAGE_REFERENCES)
         ]
         await self._window.run(self._job, moves)
-        return found
+        return presence
 
     async def _states(self, node: str, rows: Sequence[tuple[_Use, Place]]) -> list[str]:
-        """Return the state of each piece. A failure may be that of a single file, so the closer look reports it."""
+        """Return the state of each copy or fragment at a node, or "unknown" for all if the request fails.
+
+        A single file may have caused the failure, so it is left to the check of each file to report it.
+        """
         unknown = ["unknown"] * len(rows)
         if not self._cluster.supports(node, ConfirmUploads, unknown="old"):
             return unknown

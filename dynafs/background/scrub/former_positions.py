@@ -1,4 +1,8 @@
-"""The positions that the walk and the scrub stored by themselves in releases without a logbook."""
+"""Reads the saved progress of the record walk and the scrub in the format of older releases.
+
+Jobs now save their positions in a shared logbook (`jobs.logbook`). Older releases used separate "facts", the store's
+small named values. Converting these lets both jobs resume after an upgrade.
+"""
 
 from typing import TypeVar
 
@@ -19,6 +23,8 @@ SCRUB_ID_FACT = "scrub_position"
 
 
 class _Walk(msgspec.Struct, frozen=True):
+    """The walk's progress as older releases stored it."""
+
     after: bytes = b""
     ring_version: int = 0
     finished_ms: int = 0
@@ -26,7 +32,7 @@ class _Walk(msgspec.Struct, frozen=True):
 
 
 def former_entries(store: Store) -> dict[str, Entry]:
-    """Return {job: what such a release knew of it}."""
+    """Return {job name: logbook entry} for the jobs whose progress an older release has saved."""
     entries = {}
     if (walk := _read(store, WALK_FACT, _Walk)) is not None:
         position = msgspec.msgpack.encode(WalkPosition(walk.after, walk.ring_version)) if walk.after else b""

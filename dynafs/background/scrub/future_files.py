@@ -1,4 +1,7 @@
-"""Files that a wrong clock has dated in the future. The walk counts them for the status."""
+"""Counts the files that a wrong clock has dated in the future, so that the status can warn about them.
+
+The record walk calls `begin`, then `count` for each page of records while `is_suspected`, and then `finish`.
+"""
 
 from collections.abc import Iterable
 from contextlib import suppress
@@ -19,7 +22,7 @@ FUTURE_FACT = "future_files"
 
 
 class FutureCount(msgspec.Struct, frozen=True):
-    """count: of the files on one node. name, modified_ms: of the one with the latest date."""
+    """The number of future-dated files on one node, with the name and date of the latest one."""
 
     count: int = 0
     name: str = ""
@@ -27,14 +30,17 @@ class FutureCount(msgspec.Struct, frozen=True):
 
 
 class FutureFiles:
-    """The count of one node's last walk."""
+    """Counts future-dated files during a walk, and keeps the result of the last one."""
 
     def __init__(self, store: Store, clock: Clock, peers: PeerClocks, stamps: StampSource) -> None:
         self._store = store
         self._clock = clock
         self._peers = peers
         self._stamps = stamps
-        self._counted = self._counting = FutureCount()
+        #: the result of the last finished walk
+        self._counted = FutureCount()
+        #: the running count of the current walk
+        self._counting = FutureCount()
         with suppress(msgspec.DecodeError):  # never stored, or damaged: the next walk counts again
             self._counted = msgspec.json.decode(store.fact(FUTURE_FACT) or b"", type=FutureCount)
 
@@ -54,7 +60,7 @@ class FutureFiles:
         await self.notice_jump()
 
     async def notice_jump(self) -> None:
-        """Look for a jump of the clock. After a restart, a time that the walk has stored since would hide it."""
+        """Check for a clock jump. Call it before storing a time, which would hide the jump after a restart."""
         await self._peers.steady_ms()
 
     @property
@@ -64,7 +70,7 @@ class FutureFiles:
         return latest >= hybrid_time(self._clock.wall_ms() + JUMP_MS_MAX) or bool(self.found().count)
 
     def count(self, rows: Iterable[tuple[bytes, bytes]]) -> None:
-        """Add the current files among some records."""
+        """Count those (key, record) pairs whose current version is a file dated in the future."""
         future_ms = self._clock.wall_ms() + JUMP_MS_MAX
         for key, data in rows:
             with suppress(StoreCorrupt):
@@ -75,8 +81,8 @@ class FutureFiles:
     def _add(self, name: FileName, modified_ms: int) -> None:
         if name.bucket and name.bucket not in SYSTEM_BUCKETS and not name.is_row:
             before = self._counting
-            latest = max((before.modified_ms, before.name), (modified_ms, sendable(str(name))))
-            self._counting = FutureCount(before.count + 1, name=latest[1], modified_ms=latest[0])
+            latest_ms, latest_name = max((before.modified_ms, before.name), (modified_ms, sendable(str(name))))
+            self._counting = FutureCount(before.count + 1, latest_name, latest_ms)
 
     async def finish(self) -> None:
         """Keep the count, unless this node's clock is the wrong one. Raises StoreError."""

@@ -1,5 +1,8 @@
 """Repairs of version histories: notes that a crash left unfinished, and heads that disagree with their rows.
 
+A versioned file has a "head", the record of its current version, and a "row", a separate record, for each older
+version. The head counts its rows. A "note" in the head describes a change to a row that has yet to be applied.
+
 Problem: a file's head and rows lie in different partitions, so losing a quorum can take one and leave the other. Rows
 that their head does not count are invisible, and can be neither read nor removed.
 
@@ -33,7 +36,7 @@ from dynafs.wire.messages.records import StoreRecord
 from dynafs.wire.records import record_digest
 
 PAGE_ROWS = 1000
-#: Counts of a file that clients keep changing.
+#: How often a file is recounted in one run if clients keep changing it.
 ATTEMPTS_MAX = 5
 #: Pause before a run that missed some files is repeated.
 RETRY_S = 60.0
@@ -89,7 +92,8 @@ class HistoryRepair:
                 await self._committer.finish_note(key, await self._buckets.quorum_of(FileName.from_key(key)))
 
     async def _recount_all(self, job: Job) -> None:
-        requests = self._requests
+        """Check all versioned files. The job stays due if a file was missed, or a new request came meanwhile."""
+        requests_at_start = self._requests
         is_complete = True
         if self._forked.are_expected and (not self._disk.is_complete or self._cluster.me in self._cluster.view.away):
             job.run_soon(START_S)
@@ -105,7 +109,7 @@ class HistoryRepair:
                     job.run_soon(RETRY_S)
                     is_complete = False
                 job.status.items += 1
-            if is_complete and requests == self._requests:
+            if is_complete and requests_at_start == self._requests:
                 if self._forked.are_expected:
                     await self._forked.expect(is_on=False)
                 await self._store.put_fact(DUE_FACT, b"")
@@ -136,7 +140,11 @@ class HistoryRepair:
             await self._cluster.call(node, StoreRecord(key), records[key], is_bulk=True)
 
     async def _files(self) -> AsyncIterator[tuple[FileName, bool]]:
-        """Yield the files that have rows or whose heads say so, and whether the listings show a note or a mismatch."""
+        """Yield each file that has rows, or whose head says so, and whether it needs a recount.
+
+        This is a merge join of two sorted listings of (name, version): a bucket's heads and its rows. The name of a row
+        begins with its file's path and a NUL character.
+        """
         async for bucket, record in self._listed(""):
             if not versioning_of(record.metadata).is_versioned:
                 continue
@@ -145,7 +153,8 @@ class HistoryRepair:
             next_head = await anext(heads, None)
             next_row = await anext(rows, None)
             while next_head or next_row:
-                path = min(one[0].partition("\0")[0] for one in (next_head, next_row) if one)
+                next_names = [entry[0] for entry in (next_head, next_row) if entry]
+                path = min(name.partition("\0")[0] for name in next_names)
                 head = None
                 if next_head and next_head[0] == path:
                     head = next_head[1]
@@ -158,7 +167,8 @@ class HistoryRepair:
                     has_rows = True
                     next_row = await anext(rows, None)
                 if has_rows or history.older or history.has_row:
-                    yield FileName(bucket, path), history.note is not None or tally.correction() is not None
+                    is_suspect = history.note is not None or tally.correction() is not None
+                    yield FileName(bucket, path), is_suspect
 
     async def _recount(self, name: FileName) -> bool:
         """Correct a head; return whether it agrees with its rows now."""
@@ -178,11 +188,12 @@ class HistoryRepair:
         return False
 
     async def _listed(self, bucket: str, prefix: str = "") -> AsyncIterator[tuple[str, Version]]:
+        """Yield (name, version) for a bucket's entries, with delete markers. The bucket "" lists all buckets."""
         policy = await self._buckets.quorum_of(FileName(bucket, ""))
         after: bytes | None = b""
         while after is not None:
             page = await self._lister.page(bucket, prefix, "", after, PAGE_ROWS, policy, with_markers=bool(bucket))
-            for one in page.files:
-                yield one
+            for entry in page.files:
+                yield entry
             self.job.progress.advance(len(page.files))
             after = page.after

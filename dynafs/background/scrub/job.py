@@ -49,9 +49,13 @@ DOUBLINGS_MAX = 6
 
 
 class Cursor(NamedTuple):
-    """How far a pass is. last: segment and offset of a chunk. open_ends: {segment that could still grow: its size} when
-    the chunks were listed. Compaction may have moved later chunks there. after_id: all chunks up to this id are done,
-    because a full disk had no room for the list."""
+    """The saved position of a pass. Chunks are stored in numbered files, the segments.
+
+    last: the segment and offset of the last chunk that was read.
+    open_ends: {segment that could still grow: its size when the chunks were listed}. Compaction may since have moved
+    unread chunks beyond that size.
+    after_id: all chunks up to this id are done. A pass goes by id if a full disk has no room for the sorted list.
+    """
 
     last: tuple[int, int] = (0, 0)
     open_ends: Mapping[int, int] = {}
@@ -74,21 +78,26 @@ class Scrubber:
         self.job = jobs.add(
             "scrub", self._scrub, period_s / 100, RATE_BYTES_PER_S_MIN, within_s=period_s, promised_s=period_s
         )
-        #: plain sizes of all chunks, and of those that the pass is known to have read
-        self._total_bytes = self._done_bytes = 0
+        #: the uncompressed size of all chunks
+        self._total_bytes = 0
+        #: the uncompressed size of those that the pass is known to have read
+        self._done_bytes = 0
 
     async def _scrub(self, job: Job) -> None:
+        """Run or resume one pass over all chunks, and schedule the rest period after it."""
         job.backdate(job.schedule.delay_s)
         await self.retry_quarantined(job)
         usages = await segment_usage(self._store, job)
         cursor = _cursor(job)
         # Plain sizes set the pace: decompressing and hashing take their time, however little is read.
-        self._total_bytes = sum(one.stored_bytes + one.saved_bytes for one in usages)
+        self._total_bytes = sum(usage.stored_bytes + usage.saved_bytes for usage in usages)
         self._done_bytes = 0
-        open_ends = {one.number: one.size_bytes for one in usages if one.is_open}
+        open_ends = {usage.number: usage.size_bytes for usage in usages if usage.is_open}
         # Segments that begin during the listing are only partly in it, so the cursor stays before them.
-        end = max((one.number for one in usages), default=0) + 1, 0
+        last_segment = max((usage.number for usage in usages), default=0)
+        end = (last_segment + 1, 0)
         with closing(DiskOrder(job, self._store)) as order:
+            # This yields only the chunks that a full disk leaves out of the sorted list.
             async for page in order.collect(cursor.is_due, cursor.after_id):
                 cursor = cursor._replace(after_id=order.yielded_until or cursor.after_id)
                 for batch in _batches(job, page):
@@ -99,14 +108,16 @@ class Scrubber:
             while page := await order.take(PAGE_CHUNKS):
                 for batch in _batches(job, page):
                     await self._check_batch(job, batch)
-                    if cursor.last < (last := (batch[-1].segment, batch[-1].offset)) < end:
+                    last = (batch[-1].segment, batch[-1].offset)
+                    if cursor.last < last < end:
                         await job.save_position(msgspec.msgpack.encode(Cursor(last, open_ends, cursor.after_id)))
         # A pass that clients have slowed down, or that has left damage behind, must not delay the next one.
         took_s = job.schedule.pass_s
         job.rest(0.0 if job.has_error else min(took_s / BUSY_SHARE, self._cycle_s) - took_s)
 
     async def _check_batch(self, job: Job, batch: Sequence[StoredChunk]) -> None:
-        size_bytes = sum(one.size_bytes for one in batch)
+        """Verify neighbouring chunks at the current pace, and read each suspect again by itself."""
+        size_bytes = sum(chunk.size_bytes for chunk in batch)
         await job.step(job.pace_s(size_bytes, self._rate(job)))
         for chunk_id in await self._store.check_chunks(batch):
             await self._check(job, chunk_id)
@@ -125,18 +136,22 @@ class Scrubber:
             after = page[-1]
 
     def _rate(self, job: Job) -> int:
+        """Return the current pace in bytes per second."""
         planned = max(RATE_BYTES_PER_S_MIN, self._total_bytes / (BUSY_SHARE * self._cycle_s))
         rate = math.ceil(planned * self._speedup(job, planned))
-        return min(max(rate, RATE_ASKED_FOR_BYTES_PER_S_MIN if job.is_requested else 0), UNLIMITED)
+        if job.is_requested:
+            rate = max(rate, RATE_ASKED_FOR_BYTES_PER_S_MIN)
+        return min(rate, UNLIMITED)
 
     def _speedup(self, job: Job, planned_bytes_per_s: float) -> float:
+        """Return the factor by which to exceed the planned pace, which grows with the lag of the pass."""
         lag_s = job.schedule.delay_s + job.schedule.pass_s - self._done_bytes / planned_bytes_per_s
         doublings = min(max(lag_s, 0.0) / (DOUBLING_SHARE * self._period_s), DOUBLINGS_MAX)
         # Rounded, so that a pass that is on time shows a steady limit.
         return round(math.pow(2, doublings), 1)
 
     async def _check(self, job: Job, chunk_id: bytes) -> None:
-        """Read a chunk wherever it is now."""
+        """Read a chunk by its id, in case compaction has moved it, and repair it if it is corrupt."""
         try:
             await self._store.read_chunk(chunk_id)
         except ChunkCorrupt:
@@ -179,10 +194,11 @@ def _cursor(job: Job) -> Cursor:
 
 def _batches(job: Job, chunks: Sequence[StoredChunk]) -> Iterator[Sequence[StoredChunk]]:
     """Yield neighbours to read in one go, about a second's worth at most."""
-    first = size_bytes = 0
-    for after, chunk in enumerate(chunks, 1):
+    start = 0
+    size_bytes = 0
+    for end, chunk in enumerate(chunks, 1):
         size_bytes += chunk.size_bytes
-        if after == len(chunks) or size_bytes >= min(BATCH_BYTES_MAX, job.status.bytes_per_s_max or 0):
-            yield chunks[first:after]
-            first = after
+        if end == len(chunks) or size_bytes >= min(BATCH_BYTES_MAX, job.status.bytes_per_s_max or 0):
+            yield chunks[start:end]
+            start = end
             size_bytes = 0

@@ -1,5 +1,9 @@
 """The walk: a node goes through all its records and repairs what hash trees do not show.
 
+A chunk's "reference" names an upload that uses it, and confirming it protects the chunk from garbage collection. A
+"stray" is a local record that other nodes own. A "note" is an unfinished change to a file's history (`histories`). The
+"sum" of a partition is its hash in the Merkle tree, all zeros if it is empty.
+
 Problem: trees compare which records and chunks exist. They do not show whether a chunk has its references, whether a
 tombstone may be removed, or whether a record is stored on a node that does not own it.
 
@@ -58,14 +62,14 @@ from dynafs.wire.records import check_record, may_need_upkeep
 
 #: Records that are visited together.
 PAGE_RECORDS = 128
-#: This many times as many are read at once to find them.
+#: Up to this many times PAGE_RECORDS are read at once to find the records that need a visit.
 SIFTED_PAGES = 4
 #: Files repaired at the same time. Each may hold a page of its manifest.
 FILES_AT_ONCE = 64
 
 
 class WalkPosition(msgspec.Struct, frozen=True):
-    """after: the last key that an unfinished walk has visited. ring_version: at its start."""
+    """The saved position of an unfinished walk: the last key visited, and the ring version at its start."""
 
     after: bytes = b""
     ring_version: int = 0
@@ -73,7 +77,13 @@ class WalkPosition(msgspec.Struct, frozen=True):
 
 @dataclass(slots=True)
 class _Work:
-    """What this node has to do for a page of records, by key."""
+    """What this node has to do for a page of records, by key.
+
+    strays: records to hand over to their owners.
+    tombstones: records that are old enough to be proposed for removal.
+    noted: records with a note to finish.
+    files: versions whose chunks are to be confirmed.
+    """
 
     strays: list[bytes] = field(default_factory=list)
     tombstones: list[bytes] = field(default_factory=list)
@@ -82,6 +92,7 @@ class _Work:
 
 
 def _is_wanted(view: RingView, strays: frozenset[int], key: bytes, data: bytes) -> bool:
+    """Return whether a record needs a visit. `strays` are the partitions that may have strays."""
     return may_need_upkeep(data) or (bool(strays) and view.partition_of(file_hash(key)) in strays)
 
 
@@ -125,7 +136,10 @@ class RecordWalk:
         future: FutureFiles,
         shortlist: Shortlist,
     ) -> None:
-        """check_window: for confirmations, which restore no copy and must not hold up the moves that do."""
+        """Register the job `walk`.
+
+        check_window: limits concurrent confirmations, separately from transfers, which they must not hold up.
+        """
         self._cluster = cluster
         self._store = store
         self._future = future
@@ -145,7 +159,7 @@ class RecordWalk:
         self._awaits_members = False
 
     def resume(self, delay_s: float) -> None:
-        """Walk ahead of other jobs after a start, if a walk is due. delay_s: time for peers to connect."""
+        """Walk ahead of other jobs after a start, if a walk is due, leaving peers `delay_s` to connect."""
         schedule = self.job.schedule
         if self._future.is_expected or schedule.is_catching_up or not schedule.entry.finished_ms:
             self.job.run_soon(delay_s)
@@ -160,8 +174,12 @@ class RecordWalk:
         return all(map(self._cluster.is_up, self._cluster.others))
 
     def align_while_idle(self, stored_max: Callable[[], int]) -> None:
-        """Walk together with the other nodes while no records are written. Each walk makes all disks write, so in a
-        large cluster none could rest otherwise. stored_max: returns the hybrid time of the newest stored record."""
+        """Walk at the same time as the other nodes while no records are written.
+
+        Each walk makes all disks write, so in a large cluster none could rest otherwise.
+
+        stored_max: returns the hybrid time of the newest stored record.
+        """
         idle_ms = round(1000 * self._interval_s / 2)
         self.job.align_while(lambda: stored_max() < hybrid_time(self._clock.wall_ms() - idle_ms))
 
@@ -173,8 +191,9 @@ class RecordWalk:
         after = b"" if job.is_requested or position.ring_version != view.version else position.after
         await self._try(self._future.begin())
         sums = await self._partition_sums(view)
-        may_be_short = not (job.is_requested or after or self._future.is_suspected or self._with_strays(view, sums))
-        if may_be_short and (keys := self._shortlist.keys(_digest(sums))) is not None:
+        needs_full_walk = job.is_requested or after or self._future.is_suspected or self._with_strays(view, sums)
+        keys = None if needs_full_walk else self._shortlist.keys(_digest(sums))
+        if keys is not None:
             await self._visit_listed(keys)
         else:
             keys = await self._visit_all(after, view.version)
@@ -189,18 +208,23 @@ class RecordWalk:
         return await self._store.tree_sums(RECORDS, range(0, LEAF_COUNT, span), span)
 
     def _with_strays(self, view: RingView, sums: Sequence[bytes] | None) -> frozenset[int]:
-        """Return the partitions of other nodes that have records here. sums: None to distrust the tree."""
-        foreign = (one for one in range(view.partition_count) if self._cluster.me not in view.owners_of(one))
-        return frozenset(one for one in foreign if sums is None or any(sums[one]))
+        """Return the partitions of other nodes that have records here, or all of theirs if `sums` is None."""
+        foreign = (
+            partition for partition in range(view.partition_count) if self._cluster.me not in view.owners_of(partition)
+        )
+        return frozenset(partition for partition in foreign if sums is None or any(sums[partition]))
 
     async def _visit_listed(self, keys: Sequence[bytes]) -> None:
+        """Visit the records of the shortlist."""
         self.job.progress.begin("records", len(keys))
         for start in range(0, len(keys), PAGE_RECORDS):
             await self.job.step()
-            await load_rows(self._store.load_records, some := keys[start : start + PAGE_RECORDS])
-            await self._visit([(key, data) for key in some if (data := self._store.read_record(key))])
-            self.job.status.items += len(some)
-            self.job.progress.advance(len(some))
+            page = keys[start : start + PAGE_RECORDS]
+            await load_rows(self._store.load_records, page)
+            rows = [(key, self._store.read_record(key)) for key in page]
+            await self._visit([(key, data) for key, data in rows if data])
+            self.job.status.items += len(page)
+            self.job.progress.advance(len(page))
 
     async def _visit_all(self, start: bytes, ring_version: int) -> list[bytes]:
         """Read all records after a key. Return the keys for the shortlist, until they are too many."""
@@ -214,7 +238,8 @@ class RecordWalk:
             await job.step()
             if view is not self._cluster.view:
                 view = self._cluster.view
-                strays = self._with_strays(view, None if job.is_requested else await self._partition_sums(view))
+                sums = None if job.is_requested else await self._partition_sums(view)
+                strays = self._with_strays(view, sums)
             is_counting = self._future.is_suspected
             is_wanted = _is_any if is_counting else partial(_is_wanted, view, strays)
             page = await self._store.sift_records(after, SIFTED_PAGES * PAGE_RECORDS, is_wanted, PAGE_RECORDS)
@@ -232,7 +257,11 @@ class RecordWalk:
         return keys
 
     async def _visit(self, rows: Sequence[tuple[bytes, bytes]]) -> None:
-        """Do what some records need. They may have changed since, so each repair reads its record again."""
+        """Hand over strays, propose tombstones for removal, and repair files, for some (key, record) pairs.
+
+        The records may have changed since, so each repair reads its record again. `Handoff.drop_held` and
+        `TombstoneReaper.reap` gather their own evidence before they remove anything.
+        """
         work = self._triage(rows)
         strays = await self._handoff.drop_held(work.strays)
         if len(strays) < len(work.strays):
@@ -248,6 +277,7 @@ class RecordWalk:
         await gather_bounded(map(self._repair_file, keys), min(len(keys), FILES_AT_ONCE))
 
     def _triage(self, rows: Sequence[tuple[bytes, bytes]]) -> _Work:
+        """Sort records by the work that they need. Owners other than the first live one only check for damage."""
         cluster = self._cluster
         work = _Work()
         for key, data in rows:
@@ -265,7 +295,7 @@ class RecordWalk:
                 continue
             if self._reaper.is_old_tombstone(record.versions):
                 work.tombstones.append(key)
-            if any(one.history is not None and one.history.note is not None for one in record.versions):
+            if any(version.history is not None and version.history.note is not None for version in record.versions):
                 work.noted.add(key)
             else:
                 work.files += [(key, version) for version in record.files]
@@ -278,6 +308,7 @@ class RecordWalk:
             self.job.note(error)
 
     async def _repair_file(self, key: bytes) -> None:
+        """Finish a file's note and repair its chunks, if this node is still its first owner that is up."""
         if self._cluster.first_live_owner(file_hash(key)) != self._cluster.me:
             return
         try:
@@ -291,33 +322,36 @@ class RecordWalk:
 
     async def _repair_copies(self, key: bytes, version: Version, ids: Sequence[bytes]) -> None:
         """Confirm the version's references at the owners of its chunks, and send copies to owners that lack one."""
-        lacks: list[MissingCopy] = []
+        missing: list[MissingCopy] = []
 
-        async def confirm(node: str, some: Sequence[bytes]) -> int:
-            answer = await self._cluster.call(node, ConfirmReferences(b"".join(some), version.upload_id, key))
-            states = zip(some, states_of(answer.message, len(some)), strict=True)
-            lacks.extend(MissingCopy(node, one, version.upload_id, key) for one, state in states if state != "present")
-            return 0
+        async def confirm(node: str, owned_ids: Sequence[bytes]) -> int:
+            answer = await self._cluster.call(node, ConfirmReferences(b"".join(owned_ids), version.upload_id, key))
+            states = zip(owned_ids, states_of(answer.message, len(owned_ids)), strict=True)
+            for chunk_id, state in states:
+                if state != "present":
+                    missing.append(MissingCopy(node, chunk_id, version.upload_id, key))
+            return 0  # bytes moved
 
-        owners = [(node, some) for node, some in by_owner(self._cluster, ids) if self._cluster.is_up(node)]
-        await self._check_window.run(self.job, (Move(partial(confirm, *one)) for one in owners))
-        size_bytes = version.manifest.chunk_size_bytes if version.manifest else 0
-        if lacks and self._cluster.view.has_holders and may_be_coded(version):
-            coded = await self._repair_stripes(key, version.upload_id, lacks, min(size_bytes, version.size_bytes))
-            lacks = [one for one in lacks if one.chunk_id not in coded]
-        sends = (
-            Move(partial(self._transfers.send_chunk, self.job, one), min(size_bytes, version.size_bytes))
-            for one in lacks
-        )
+        owners = [(node, owned_ids) for node, owned_ids in by_owner(self._cluster, ids) if self._cluster.is_up(node)]
+        await self._check_window.run(self.job, (Move(partial(confirm, node, owned_ids)) for node, owned_ids in owners))
+        size_bytes = min(version.manifest.chunk_size_bytes, version.size_bytes) if version.manifest else 0
+        if missing and self._cluster.view.has_holders and may_be_coded(version):
+            coded = await self._repair_stripes(key, version.upload_id, missing, size_bytes)
+            missing = [copy for copy in missing if copy.chunk_id not in coded]
+        sends = (Move(partial(self._transfers.send_chunk, self.job, copy), size_bytes) for copy in missing)
         await self._window.run(self.job, sends)
 
     async def _repair_stripes(
-        self, key: bytes, upload_id: bytes, lacks: Sequence[MissingCopy], size_bytes: int
+        self, key: bytes, upload_id: bytes, missing: Sequence[MissingCopy], size_bytes: int
     ) -> set[bytes]:
-        """Confirm the references at the holders of chunks that some owner lacks, and rebuild missing fragments. Return
-        the chunks that need no whole copies from the walk. size_bytes: of a chunk."""
+        """Check whether chunks with missing copies are erasure-coded, and rebuild their missing fragments.
+
+        This also confirms the references of the fragments. Returns the chunks that need no whole copies.
+
+        size_bytes: the size of one chunk.
+        """
         confirm = partial(ConfirmReferences, upload_id=upload_id, key=key)
-        ask = partial(ask_holders, self._cluster, [one.chunk_id for one in lacks], confirm)
+        ask = partial(ask_holders, self._cluster, [copy.chunk_id for copy in missing], confirm)
         stripes = await self._check_window.call(self.job, ask)
         coded = {chunk_id: stripe.lacking for chunk_id, stripe in stripes.items() if stripe.is_decodable}
         send = partial(self._transfers.send_fragments, self.job)

@@ -1,5 +1,8 @@
 """The shortlist: the few records of an unchanged store that the walk has to visit.
 
+The walk (`record_walk`) is the periodic job that goes through a node's records. The "tree" is their Merkle tree, which
+changes whenever a record does.
+
 Problem: most records can never need the walk, but finding the others means reading all of them.
 
 Rule: a whole walk stores the keys of all records with chunks, a tombstone, a note or damage, together with a digest of
@@ -20,7 +23,7 @@ SHORTLIST_FACT = "walk_shortlist"
 
 
 class _Stored(msgspec.Struct, frozen=True):
-    """made_ms: wall-clock time at which the whole walk ended."""
+    """The list as it is stored. `made_ms` is the wall-clock time at which the whole walk ended."""
 
     tree_digest: bytes
     made_ms: int
@@ -50,7 +53,10 @@ class Shortlist:
         return 0 <= self._clock.wall_ms() - stored.made_ms < self._lifetime_ms
 
     async def replace(self, tree_digest: bytes, keys: Sequence[bytes] | None) -> None:
-        """Store the result of a whole walk. keys: None if they are not all known. Raises StoreError."""
+        """Store the keys that a whole walk has found, or clear the list if they are too many. Raises StoreError.
+
+        keys: None if they are not all known, which also clears the list.
+        """
         if keys is not None and len(keys) <= KEYS_MAX:
             stored = _Stored(tree_digest, self._clock.wall_ms(), list(keys))
             await self._store.put_fact(SHORTLIST_FACT, msgspec.msgpack.encode(stored))
