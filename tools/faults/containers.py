@@ -319,7 +319,7 @@ def follow_readme(docker: Docker) -> None:
     script = script.replace("docker compose", f"docker-compose -p {PROJECT}")
     script = script.replace(" --build", " --no-build")
     script = script.replace(" exec ", " exec -T ")  # there is no terminal
-    output = docker.run("bash", "-exo", "pipefail", "-c", f'cd "$0"\n{script}', str(CLONE))
+    output = docker.run("bash", "-exo", "pipefail", "-c", f'exec 2>&1\ncd "$0"\n{script}', str(CLONE))
     check("the README's lines store a file and read it back", "equal\n" in output)
     check("they print a key with the published S3 address", "https://127.0.0.1:8481" in output)
 
