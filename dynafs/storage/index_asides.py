@@ -55,7 +55,12 @@ def bring_back(aside: Path) -> None:
 def displaced_indexes(home: Path) -> list[Path]:
     """Return the folders that have a whole index but no segments, the oldest first. Raises OSError."""
     asides = sorted(files_in(home, ASIDE_PREFIX))
-    return [one for one in asides if exists(one / "index" / CURRENT_FILE) and not exists(one / "segments")]
+    return list(filter(is_displaced_index, asides))
+
+
+def is_displaced_index(aside: Path) -> bool:
+    """Return whether a folder has a whole index but no segments. Raises OSError."""
+    return exists(aside / "index" / CURRENT_FILE) and not exists(aside / "segments")
 
 
 def is_unchecked(aside: Path) -> bool:
