@@ -1,20 +1,28 @@
-"""The LossFile port of a real data directory."""
+"""Reads and writes the file `lost-writes`, which says that acknowledged writes may have no replica left.
+
+While it exists, garbage collection is stopped. `membership.lost_writes` decides when it is needed and what it contains.
+An operator may delete it at any time, and the disk may be full, so nothing here raises.
+"""
 
 import os
 from contextlib import suppress
-from pathlib import Path
 
+from dynafs.storage.directory import sync_directory
 from dynafs.storage.remains import Remains
 
 
 class PosixLossFile:
-    """The file that `Remains` names, whoever has created it."""
+    """Implements the LossFile port for a real data directory.
+
+    remains: does the look-ups, which the status and offline commands need too.
+    """
 
     def __init__(self, remains: Remains) -> None:
         self._remains = remains
+        self._path = remains.loss_path
 
     def path(self) -> str:
-        """Return its path, empty if it does not exist."""
+        """Return the file's path, empty if it does not exist."""
         return self._remains.loss_file()
 
     def unchecked_indexes(self) -> list[str]:
@@ -22,26 +30,25 @@ class PosixLossFile:
         return self._remains.unchecked_indexes()
 
     def create(self) -> None:
-        """Create it durably, if the disk allows that."""
-        self._remains.note_loss()
+        """Create the file durably, if the disk allows that."""
+        with suppress(OSError):
+            self._path.touch(0o600)
+            sync_directory(self._path.parent)
 
     def read(self) -> bytes:
-        """Return its contents, empty if they cannot be read."""
+        """Return the contents, empty if they cannot be read."""
         with suppress(OSError):
-            if path := self.path():
-                return Path(path).read_bytes()
+            return self._path.read_bytes()
         return b""
 
     def write(self, data: bytes) -> None:
-        """Replace its contents in place, so that a full disk cannot keep outdated ones."""
-        if path := self.path():
-            with suppress(OSError), Path(path).open("r+b", buffering=0) as file:
-                file.truncate()
-                file.write(data)
-                os.fsync(file.fileno())
+        """Replace the contents if the file exists. It is done in place, so that a full disk cannot keep old ones."""
+        with suppress(OSError), self._path.open("r+b", buffering=0) as file:
+            file.truncate()
+            file.write(data)
+            os.fsync(file.fileno())
 
     def remove(self) -> None:
-        """Remove it, if it exists."""
-        if path := self.path():
-            with suppress(OSError):
-                Path(path).unlink()
+        """Remove the file if it exists. The caller must have seen that the missing disk is back with all writes."""
+        with suppress(OSError):
+            self._path.unlink()

@@ -1,22 +1,27 @@
-"""What a loss leaves in a data directory for the operator, who deletes it when the matter is settled."""
+"""Finds what a loss of data has left in a node's directories: the file `lost-writes`, and `aside-*` folders.
+
+The file says that acknowledged writes may be gone. A folder may contain a "displaced" index, one that was replaced by
+another and may have records that the node now lacks (`index_asides`). Either stops garbage collection, until the node
+or its operator has settled the matter.
+"""
 
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
 from dynafs.config.path_checks import exists
-from dynafs.storage.directory import ASIDE_PREFIX, LOSS_FILE, sync_directory
+from dynafs.storage.directory import ASIDE_PREFIX, LOSS_FILE
 from dynafs.storage.held_index import HELD_INDEX
 from dynafs.storage.index_asides import is_displaced_index, is_unchecked
 from dynafs.storage.listing import files_in
 
 
 class Remains:
-    """Those of one node. A directory that cannot be used is a problem of its own, so nothing here raises."""
+    """Looks for one node's remains. Nothing here raises, since an unusable directory is reported elsewhere."""
 
     def __init__(self, data: Path, index_home: Path) -> None:
         self._homes = dict.fromkeys((data.absolute(), index_home.absolute()))
-        self._loss = data.absolute() / LOSS_FILE
+        self.loss_path = data.absolute() / LOSS_FILE
         self._has_loss_file = False
         self._index_home = index_home.absolute()
         #: None until a listing has succeeded. One is enough, because only a start displaces an index.
@@ -30,17 +35,11 @@ class Remains:
             return None
         return sorted(aside for aside in asides if _may_be(is_displaced_index, aside))
 
-    def note_loss(self) -> None:
-        """Record that confirmed writes are gone, of which no other node had a replica."""
-        with suppress(OSError):
-            self._loss.touch(0o600)
-            sync_directory(self._loss.parent)
-
     def loss_file(self) -> str:
         """Return the path of `lost-writes`, empty if it does not exist. After an error, the last answer stands."""
         with suppress(OSError):
-            self._has_loss_file = exists(self._loss)
-        return str(self._loss) if self._has_loss_file else ""
+            self._has_loss_file = exists(self.loss_path)
+        return str(self.loss_path) if self._has_loss_file else ""
 
     def unchecked_indexes(self) -> list[str]:
         """Return the folders of the displaced indexes that may have records which the node lacks, the oldest first.
@@ -58,8 +57,8 @@ class Remains:
     def folders(self) -> list[str]:
         """Return the paths of what has been set aside."""
         with suppress(OSError):
-            found = (one for home in self._homes for one in home.glob(f"{ASIDE_PREFIX}*"))
-            return sorted(str(one) for one in found if one.name != HELD_INDEX)
+            asides = (aside for home in self._homes for aside in home.glob(f"{ASIDE_PREFIX}*"))
+            return sorted(str(aside) for aside in asides if aside.name != HELD_INDEX)
         return []
 
 
