@@ -1,6 +1,8 @@
-"""Whether this process may use the files of a node. Checked before anything judges their contents.
+"""Checks that this process may use a node's files, before anything judges their contents.
 
-RocksDB and the code that looks for lost or outdated files would otherwise meet an obstacle halfway, and one by one.
+An "obstacle" is a cause of failure that says nothing about the data, such as wrong permissions or a read-only mount
+(`config.obstacles`). Without this check, RocksDB and the search for lost or outdated files would run into obstacles
+halfway through their work, and one at a time. In this module, `needs` is a mode for `os.access`.
 """
 
 import errno
@@ -27,8 +29,9 @@ from dynafs.storage.directory import (
     RING_FILE,
 )
 
-#: What holds the objects, and what else a start opens.
+#: The entries that are needed to read the objects.
 _DATA = (IDENTITY_FILE, OWNER_FILE, LOCK_FILE, RING_FILE, POSITION_FILE, "index", "segments")
+#: The other entries that a starting node opens.
 _OTHERS = (MANAGED_FOLDER, KEY_FILE, CA_FILE, CA_KEY_FILE, CERTIFICATE_FILE, BALLAST_FILE, CHECKPOINTS_FOLDER)
 #: Files that are written in place, besides the logs of the index. All others are replaced, which needs the directory.
 _WRITTEN = (LOCK_FILE, POSITION_FILE, BALLAST_FILE)
@@ -41,11 +44,15 @@ def check_access(home: Path, *, is_read_only: bool = False) -> None:
 
     is_read_only: the objects are only to be read.
     """
-    existing = next(one for one in (home.absolute(), *home.absolute().parents) if os.path.lexists(one))
-    if os.path.isdir(existing):  # noqa: PTH112  Path.is_dir raises some errors
+    absolute = home.absolute()
+    nearest_existing = next(folder for folder in (absolute, *absolute.parents) if os.path.lexists(folder))
+    if os.path.isdir(nearest_existing):  # noqa: PTH112  Path.is_dir raises some errors
         needs = os.X_OK if is_read_only else os.W_OK | os.X_OK
-        _check(existing, needs | os.R_OK if existing == home.absolute() else needs, home)
-    for name in _DATA if is_read_only else (*_DATA, *_OTHERS):
+        if nearest_existing == absolute:
+            needs |= os.R_OK
+        _check(nearest_existing, needs, home)
+    names = _DATA if is_read_only else (*_DATA, *_OTHERS)
+    for name in names:
         for path, needs in _needs(f"{home}/{name}"):
             _check(path, needs & ~os.W_OK if is_read_only else needs, home)
 
@@ -61,10 +68,14 @@ def obstacle_in(directory: Path) -> Obstacle | None:
 
 
 def _needs(path: str) -> Iterator[tuple[str, int]]:
-    """Yield a file, or a directory and all in it, each with the access that a node needs. Strings, for their speed."""
+    """Yield (path, required access) for a file, or for a directory and everything in it.
+
+    Paths are strings here because those are faster.
+    """
     name = path.rpartition("/")[2]
     if not os.path.isdir(path):  # noqa: PTH112
-        yield path, os.R_OK | os.W_OK if name in _WRITTEN or name.endswith(".log") else os.R_OK
+        is_written = name in _WRITTEN or name.endswith(".log")
+        yield path, (os.R_OK | os.W_OK) if is_written else os.R_OK
         return
     yield path, os.R_OK | os.W_OK | os.X_OK
     with suppress(OSError):
@@ -74,6 +85,7 @@ def _needs(path: str) -> Iterator[tuple[str, int]]:
 
 
 def _check(path: str | Path, needs: int, home: Path) -> None:
+    """Raise StoreRefused if an obstacle denies this access to a path. Other errors are ignored."""
     if os.access(path, needs, effective_ids=True):
         return
     try:
@@ -88,9 +100,11 @@ def _check(path: str | Path, needs: int, home: Path) -> None:
 def _try(path: Path, needs: int) -> None:
     """Raise the OSError behind a failed access(2), which Python does not pass on."""
     if not is_dir(path):
-        os.close(os.open(path, (os.O_RDWR if needs & os.W_OK else os.O_RDONLY) | os.O_CLOEXEC | os.O_NONBLOCK))
+        flags = os.O_RDWR if needs & os.W_OK else os.O_RDONLY
+        os.close(os.open(path, flags | os.O_CLOEXEC | os.O_NONBLOCK))
         return
-    os.close(os.open(f"{path}/.", os.O_RDONLY | os.O_CLOEXEC if needs & os.R_OK else os.O_PATH))
+    flags = (os.O_RDONLY | os.O_CLOEXEC) if needs & os.R_OK else os.O_PATH
+    os.close(os.open(f"{path}/.", flags))
     if needs & os.W_OK:
         number = errno.EROFS if os.statvfs(path).f_flag & os.ST_RDONLY else _refusal_to_create(path)
         if number:

@@ -1,4 +1,8 @@
-"""Whether a store leaves its disk alone. A machine's supervisor sends no test write to such a disk."""
+"""Tracks whether a store is using its disk.
+
+The supervisor of a machine's nodes probes each disk with test writes. It skips a disk that is "resting" (idle), so that
+a hard disk can spin down.
+"""
 
 import threading
 from collections.abc import Callable
@@ -13,7 +17,10 @@ LINGER_S = 5.0
 
 
 class DiskActivity:
-    """Follows the threads of one store. A read counts only if it fails or hangs: idle jobs scan cached rows."""
+    """Records the disk use of one store's threads.
+
+    Every commit counts as use. A read counts only if it fails or hangs, because idle jobs keep scanning cached rows.
+    """
 
     def __init__(self, monotonic_s: Callable[[], float]) -> None:
         self._monotonic_s = monotonic_s
@@ -24,7 +31,7 @@ class DiskActivity:
         self.is_used = False
 
     def read(self, function: Callable[..., T], *arguments: object) -> T:
-        """Call a reading function."""
+        """Call a function that reads from the disk and return its result, noting whether it fails or hangs."""
         thread = threading.get_ident()
         self._reads[thread] = self._monotonic_s()
         try:
@@ -41,4 +48,8 @@ class DiskActivity:
         if self.is_used:
             self.is_used = False
             self._used_s = now_s
-        return self._used_s < now_s - LINGER_S < min(self._reads.copy().values(), default=now_s)
+        cutoff_s = now_s - LINGER_S
+        if self._used_s >= cutoff_s:
+            return False
+        oldest_read_s = min(self._reads.copy().values(), default=now_s)
+        return oldest_read_s > cutoff_s

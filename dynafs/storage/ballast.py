@@ -1,4 +1,6 @@
-"""The ballast: a file that holds disk space for the day when the disk is full.
+"""Reserves disk space in a file, the "ballast", and releases it when the disk is full.
+
+The file contains no data. A "loan" releases most of its space for the duration of one operation.
 
 Problem: it takes space to free space. A delete writes a tombstone, compaction copies chunks, and RocksDB turns its log
 into tables whenever it opens. Watermarks keep this node from using the last byte, but not other programs.
@@ -45,7 +47,11 @@ class Ballast:
         self.unflushed_bytes = 0
         #: whether the file is smaller than it should be for lack of space
         self.is_short = False
-        self._check_at_s = self._grow_at_s = 0.0
+        #: monotonic time of the next check of free space
+        self._check_at_s = 0.0
+        #: monotonic time before which the file must not grow
+        self._grow_at_s = 0.0
+        #: the number of loans in progress
         self._loans = 0
         self._lock = threading.RLock()
 
@@ -64,7 +70,8 @@ class Ballast:
         with self._lock, suppress(OSError):
             if self._loans or self._file.closed:
                 return
-            spare_bytes = (0 if was_refused else self._free_bytes()) - size_bytes - self._headroom_bytes
+            free_bytes = 0 if was_refused else self._free_bytes()
+            spare_bytes = free_bytes - size_bytes - self._headroom_bytes
             if spare_bytes < 0:
                 self._shrink_to(max(self._size_bytes() + spare_bytes, self._start_bytes + self.unflushed_bytes))
                 self._grow_at_s = time.monotonic() + HOLD_S
@@ -72,11 +79,15 @@ class Ballast:
                 self._grow(spare_bytes)
 
     def lent(self, *, is_start: bool = False) -> AbstractContextManager[None]:
-        """Release the space for an operation of unknown size, then take back what it has left."""
+        """Release the space for an operation of unknown size, then take back what it has left.
+
+        is_start: the index is being opened, so the part that is reserved for this is released too.
+        """
         return self._loan(0 if is_start else self._start_bytes)
 
     @contextmanager
     def _loan(self, kept_bytes: int) -> Iterator[None]:
+        """Shrink the file to `kept_bytes` for the duration of the context."""
         with self._lock, suppress(OSError):
             self._loans += 1
             self._shrink_to(kept_bytes)
@@ -84,7 +95,7 @@ class Ballast:
             yield
         finally:
             with self._lock:
-                self._loans = self._loans - 1
+                self._loans -= 1
                 self._grow_at_s = 0.0
                 self.make_room()
 
@@ -95,7 +106,10 @@ class Ballast:
         """
         with self._lock:
             is_needed = self.is_short or self._free_bytes() < self._size_bytes()
-            return self._loan(self._start_bytes * (1 if was_refused else 2)) if is_needed else nullcontext()
+            if not is_needed:
+                return nullcontext()
+            kept_bytes = self._start_bytes if was_refused else 2 * self._start_bytes
+            return self._loan(kept_bytes)
 
     @contextmanager
     def flushing(self) -> Iterator[None]:
@@ -119,6 +133,7 @@ class Ballast:
 
     @property
     def _start_bytes(self) -> int:
+        """The part of the file that is reserved for the node's next start."""
         return self._base_bytes // 4
 
     def _shrink_to(self, size_bytes: int) -> None:
@@ -127,28 +142,32 @@ class Ballast:
             self._file.truncate(size_bytes)
 
     def _grow(self, spare_bytes: int) -> None:
-        """Allocate one step too many and release it again, which proves that a quota leaves headroom as well."""
+        """Grow the file towards its full size, by at most `spare_bytes`.
+
+        It allocates one step too many and releases that again, which proves that a quota leaves headroom as well.
+        """
         step_bytes = self._headroom_bytes
-        before = self._size_bytes()
-        wanted = self._base_bytes + self.unflushed_bytes // step_bytes * step_bytes
-        self.is_short = self.is_short and before < wanted
-        if before >= wanted:
+        old_bytes = self._size_bytes()
+        wanted_bytes = self._base_bytes + self.unflushed_bytes // step_bytes * step_bytes
+        self.is_short = self.is_short and old_bytes < wanted_bytes
+        if old_bytes >= wanted_bytes:
             return
-        reached = before
-        limit = min(wanted + step_bytes, before + spare_bytes)
+        allocated_bytes = old_bytes
+        limit_bytes = min(wanted_bytes + step_bytes, old_bytes + spare_bytes)
         can_allocate = True
         try:
-            while reached < limit:
-                size_bytes = min(step_bytes, limit - reached)
-                os.posix_fallocate(self._file.fileno(), reached, size_bytes)
-                reached += size_bytes
+            while allocated_bytes < limit_bytes:
+                size_bytes = min(step_bytes, limit_bytes - allocated_bytes)
+                os.posix_fallocate(self._file.fileno(), allocated_bytes, size_bytes)
+                allocated_bytes += size_bytes
         except OSError as error:
+            # A file system that cannot allocate at all must not count as full.
             can_allocate = error.errno in FULL_ERRNOS
-        kept = max(before, reached - step_bytes)
-        self.is_short = can_allocate and kept < wanted
-        if kept < wanted:
+        kept_bytes = max(old_bytes, allocated_bytes - step_bytes)
+        self.is_short = can_allocate and kept_bytes < wanted_bytes
+        if kept_bytes < wanted_bytes:
             self._grow_at_s = time.monotonic() + HOLD_S
-        self._file.truncate(kept)
+        self._file.truncate(kept_bytes)
 
     def _size_bytes(self) -> int:
         return os.fstat(self._file.fileno()).st_size

@@ -1,4 +1,7 @@
-"""Checkpoints: copies of the index in `checkpoints/TIME-GENERATION/index` of the data directory.
+"""Takes checkpoints: backups of the index, in `checkpoints/TIME-GENERATION/index` of the data directory.
+
+A "table" is one of RocksDB's `.sst` files. The generation is an id that the directory renews after each loss of writes.
+The folder `draft` has a checkpoint that is being written or deleted. For the disk's marks, see `watermarks`.
 
 Problem: with a single copy, only the index knows which chunks make up a file.
 
@@ -59,23 +62,26 @@ class Checkpoint(NamedTuple):
 
 def checkpoints_in(data: Path) -> list[Checkpoint]:
     """Return the checkpoints of a data directory, the newest first. Raises OSError."""
-    found = []
+    checkpoints = []
     for path in files_in(data / CHECKPOINTS_FOLDER):
-        if named := re.fullmatch(r"(\d{8}T[\d.]+Z)-(\w+)", path.name):
+        if match := re.fullmatch(r"(\d{8}T[\d.]+Z)-(\w+)", path.name):
             with suppress(ValueError):
-                found.append(Checkpoint(round(datetime.fromisoformat(named[1]).timestamp() * 1000), named[2], path))
-    return sorted(found, reverse=True)
+                taken_ms = round(datetime.fromisoformat(match[1]).timestamp() * 1000)
+                checkpoints.append(Checkpoint(taken_ms, match[2], path))
+    return sorted(checkpoints, reverse=True)
 
 
 def latest_checkpoint(data: Path, generation: str) -> Checkpoint | None:
     """Return the newest checkpoint of a generation."""
-    return next((one for one in checkpoints_in(data) if one.generation == generation), None)
+    return next((checkpoint for checkpoint in checkpoints_in(data) if checkpoint.generation == generation), None)
 
 
 def restore_advice(data: Path) -> str:
     """Return a sentence to append to an error about the index, empty without a checkpoint."""
-    found = checkpoints_in(data)
-    return f". `dynafs storage restore-index` goes back to the checkpoint of {found[0].time}" if found else ""
+    checkpoints = checkpoints_in(data)
+    if not checkpoints:
+        return ""
+    return f". `dynafs storage restore-index` goes back to the checkpoint of {checkpoints[0].time}"
 
 
 def read_all_rows(path: Path, scratch: Path | None = None) -> Iterator[int]:
@@ -99,7 +105,10 @@ class CheckpointWriter:
     """Takes the checkpoints of an open store. Its methods block."""
 
     def __init__(self, directory: DataDirectory, snapshot: Callable[[Path], None], settings: StorageSettings) -> None:
-        """snapshot: links the index into a new folder."""
+        """Create the writer, and remove the temporary folders of an interrupted run.
+
+        snapshot: creates a consistent copy of the index in a new folder, from hard links.
+        """
         self._directory = directory
         self._snapshot = snapshot
         self._settings = settings
@@ -126,7 +135,12 @@ class CheckpointWriter:
         return [table for table in _tables(self.latest()) if _is_same(table, index / table.name)]
 
     def take(self, now_ms: int, *, is_urgent: bool = False) -> Generator[int, None, None]:
-        """Take a checkpoint, yielding the bytes of each step. Raises StoreError."""
+        """Take a checkpoint, yielding the bytes of each step. Raises StoreError.
+
+        The previous checkpoint is removed only after the new one has been read back and has its final, durable name.
+
+        is_urgent: it may grow a little even above the soft mark (URGENT_GROWTH_SHARE).
+        """
         generation = self._directory.identity.generation
         previous = self.latest()
         try:
@@ -135,7 +149,8 @@ class CheckpointWriter:
                 self._prune(previous, now_ms)
                 yield from self._separate()
             # The snapshot itself writes, and a failed write makes the index reopen.
-            if self._usage(0) >= (self._settings.reserve_mark if previous else self._settings.soft_mark):
+            usage_max = self._settings.reserve_mark if previous else self._settings.soft_mark
+            if self._usage(0) >= usage_max:
                 raise StoreFull(_NO_ROOM)
             make_durably(self._links)
             self._snapshot(self._links / "index")
@@ -161,12 +176,19 @@ class CheckpointWriter:
             self._remove_drafts()
 
     def _write_draft(self, previous: Checkpoint | None, *, may_reuse: bool, is_urgent: bool) -> Iterator[int]:
+        """Copy the snapshot into the draft folder and verify it, yielding the bytes of each step.
+
+        may_reuse: link unchanged tables from the previous checkpoint instead of copying them.
+        """
         shutil.rmtree(self._draft, ignore_errors=True)
         target = self._draft / "index"
         for folder in (self._draft.parent, self._draft, target):
             make_durably(folder)
-        files = (self._links / "index").iterdir()
-        new = [one for one in files if not (may_reuse and previous and _reuse(one, previous, target))]
+        new = []
+        for file in (self._links / "index").iterdir():
+            is_reused = may_reuse and previous is not None and _reuse(file, previous, target)
+            if not is_reused:
+                new.append(file)
         is_tight = self._check_room(new, previous, is_urgent=is_urgent)
         for file in new:
             if is_tight and file.suffix == ".sst":
@@ -180,6 +202,7 @@ class CheckpointWriter:
         yield from read_all_rows(target, self._draft if _allows_symlinks(self._draft) else None)
 
     def _usage(self, added_bytes: int) -> float:
+        """Return the fraction of the disk that would be used after writing `added_bytes`."""
         usage = shutil.disk_usage(self._data)
         return 1 - (usage.free - added_bytes) / max(usage.total, 1)
 
@@ -187,9 +210,9 @@ class CheckpointWriter:
         """Return whether new files fit only instead of the previous checkpoint's. Raises StoreFull if not even so."""
         settings = self._settings
         sizes = {file: file.stat().st_size for file in new}
-        growth_bytes = sum(sizes[file] for file in new if file.suffix == ".sst") - sum(
-            map(_own_bytes, _tables(previous))
-        )
+        added_bytes = sum(sizes[file] for file in new if file.suffix == ".sst")
+        freed_bytes = sum(map(_own_bytes, _tables(previous)))
+        growth_bytes = added_bytes - freed_bytes
         allowed_bytes = URGENT_GROWTH_SHARE * shutil.disk_usage(self._data).total if is_urgent else 0
         if growth_bytes > allowed_bytes and self._usage(growth_bytes) > settings.soft_mark:
             raise StoreFull(_NO_ROOM)
@@ -198,21 +221,27 @@ class CheckpointWriter:
         return self._usage(sum(sizes.values())) >= next_mark
 
     def _separate(self) -> Iterator[int]:
-        """Replace shared tables by copies, and remove the former checkpoint, now the draft, as they need its space."""
+        """Replace the latest checkpoint's hard links to the live index by copies, yielding the bytes of each step.
+
+        The former checkpoint, now in the draft folder, is deleted table by table as the copies need its space. That is
+        safe because the latest one is already complete and verified.
+        """
         if shared := self.shared_tables():
             self.is_separating = True
             make_durably(self._draft)
             former = {table: _own_bytes(table) for table in files_in(self._draft / "index", suffix=".sst")}
             surplus_bytes = sum(former.values()) - sum(table.stat().st_size for table in shared)
             for table in shared:
-                surplus_bytes += (size_bytes := table.stat().st_size)
+                size_bytes = table.stat().st_size
+                surplus_bytes += size_bytes
                 while former and surplus_bytes > 0:
                     file, freed_bytes = former.popitem()
                     file.unlink()
                     surplus_bytes -= freed_bytes
                 if self._usage(size_bytes) > self._settings.reserve_mark:
                     raise StoreFull("the checkpoint shares files with the index for lack of room; free some space")
-                yield from _copy(table, copy := self._draft / table.name)
+                copy = self._draft / table.name
+                yield from _copy(table, copy)
                 if not filecmp.cmp(table, copy, shallow=False):
                     raise StoreCorrupt(f"the copy of {table.name} for the checkpoint reads back wrong")
                 copy.replace(table)
@@ -221,21 +250,31 @@ class CheckpointWriter:
         shutil.rmtree(self._draft, ignore_errors=True)
 
     def _prune(self, latest: Checkpoint, now_ms: int) -> None:
-        for one in checkpoints_in(self._data):
-            if one != latest and (
-                one.generation == latest.generation or now_ms - _supersede(one, now_ms) >= EARLIER_GENERATION_KEPT_MS
-            ):
-                assert one.path != latest.path, "the latest checkpoint would be removed"
-                shutil.rmtree(one.path.rename(self._draft))
+        """Delete the other checkpoints of this generation, and those of others that were superseded a week ago.
+
+        latest: a complete, verified checkpoint, which replaces them.
+        """
+        for checkpoint in checkpoints_in(self._data):
+            if checkpoint == latest:
+                continue
+            is_same_generation = checkpoint.generation == latest.generation
+            if is_same_generation or now_ms - _supersede(checkpoint, now_ms) >= EARLIER_GENERATION_KEPT_MS:
+                assert checkpoint.path != latest.path, "the latest checkpoint would be removed"
+                # Renamed first, so that a half-deleted checkpoint cannot pass for a complete one.
+                checkpoint.path.rename(self._draft)
+                shutil.rmtree(self._draft)
 
     def _remove_drafts(self) -> None:
         for folder in (self._links, self._draft):
             shutil.rmtree(folder, ignore_errors=True)
 
     def remove_all(self) -> None:
-        """Delete all checkpoints, and their folder unless a user has put files there."""
+        """Delete all checkpoints, and their folder unless a user has put files there.
+
+        The caller must know that the ring keeps more than one replica, so that other nodes have the records too.
+        """
         with suppress(OSError):
-            for folder in (self._draft, *(one.path for one in checkpoints_in(self._data))):
+            for folder in (self._draft, *(checkpoint.path for checkpoint in checkpoints_in(self._data))):
                 shutil.rmtree(folder, ignore_errors=True)
             self._draft.parent.rmdir()
 
@@ -257,6 +296,7 @@ def _is_same(file: Path, other: Path) -> bool:
 
 
 def _share(table: Path, target: Path) -> None:
+    """Hard-link a table for which there is no room to copy it. Raises StoreFull if that is impossible."""
     try:
         os.link(table, target)
     except OSError as error:
@@ -283,7 +323,7 @@ def _supersede(checkpoint: Checkpoint, now_ms: int) -> float:
 
 
 def _reuse(file: Path, previous: Checkpoint, target: Path) -> bool:
-    """Link the previous checkpoint's copy of a table, if it has one."""
+    """Link the previous checkpoint's copy of a table into `target`. Return False if it has no such copy."""
     known = previous.path / "index" / file.name
     with suppress(OSError):
         ours = file.stat()
@@ -295,6 +335,7 @@ def _reuse(file: Path, previous: Checkpoint, target: Path) -> bool:
 
 
 def _copy(source: Path, target: Path) -> Iterator[int]:
+    """Copy a file and sync it, yielding the bytes of each step."""
     # Not shutil.copy, which may let both files share their blocks.
     with source.open("rb") as reader, target.open("xb") as writer:
         while piece := reader.read(STEP_SIZE_BYTES):

@@ -1,4 +1,11 @@
-"""One batch of the chunk lane: computes the combined effect of its writes before anything is written."""
+"""Defines the writes of the chunk lane (a group commit queue), and computes the combined effect of a batch of them.
+
+`chunk_table` then appends the new chunks to segment files and applies the changes to the index.
+
+A chunk's "place" is its segment, offset and size. A "reference" says that one upload uses a chunk. Releasing a
+reference queues it for garbage collection, which may then drop it; the chunk goes with its last reference. A damaged
+copy is "quarantined": it stays on the disk, but is not served.
+"""
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
@@ -31,7 +38,11 @@ from dynafs.wire.segments import transfer_checksum
 
 @dataclass(slots=True)
 class ChunkWrite:
-    """A change to the stored chunks or their references. error: set if only this write fails."""
+    """A change to the stored chunks or their references.
+
+    chunk_id: empty if the write is not about a single chunk.
+    error: set if only this write of its batch fails.
+    """
 
     chunk_id: bytes
     future: "asyncio.Future[None]"
@@ -45,8 +56,11 @@ class ChunkWrite:
 
 @dataclass(slots=True)
 class PutChunk(ChunkWrite):
-    """Store a chunk and a reference to it. keeps_release: as in Confirm. duplicate_of: set to the place of the copy
-    that was stored already, unverified; the body was not appended then. checksum, is_followed: as in StoreChunk."""
+    """Store a chunk and a reference to it. The arguments are described at `ChunkTable.put_chunk`.
+
+    duplicate_of: set by the batch if the chunk was stored already, to the place of that unverified copy. The body is
+        not appended then.
+    """
 
     upload_id: bytes
     key: bytes
@@ -65,7 +79,12 @@ class PutChunk(ChunkWrite):
 
 
 class Move(NamedTuple):
-    """A verified chunk from a place, in the form to store. plain_size_bytes: set if the body is compressed."""
+    """A verified chunk that compaction copies to another segment.
+
+    place: where it was read.
+    body: the bytes to store.
+    plain_size_bytes: the uncompressed size, set only if the body is compressed.
+    """
 
     chunk_id: bytes
     place: ChunkPlace
@@ -115,8 +134,11 @@ class NoteEnd(ChunkWrite):
 
 @dataclass(slots=True)
 class Confirm(ChunkWrite):
-    """Create a reference or renew its time; with keeps_release, a released one stays released. Fails with ChunkMissing
-    if the chunk is not stored here. is_listed: see `Reference.was_listed`."""
+    """Create a reference or renew its time. Fails with ChunkMissing if the chunk is not stored here.
+
+    keeps_release: a released reference stays released.
+    is_listed: see `Reference.was_listed`.
+    """
 
     upload_id: bytes
     key: bytes
@@ -126,7 +148,10 @@ class Confirm(ChunkWrite):
 
 @dataclass(slots=True)
 class Release(ChunkWrite):
-    """Mark a reference to be checked soon."""
+    """Queue a reference for garbage collection, which checks whether it is still in use.
+
+    is_guess: the reference is only suspected to be unused.
+    """
 
     upload_id: bytes
     is_guess: bool = False
@@ -151,7 +176,10 @@ class DropReference(ChunkWrite):
 
 @dataclass(slots=True)
 class FreeSegment(ChunkWrite):
-    """Free bytes of a segment that were found unused in one opening of the index. Fails in a later one."""
+    """Free bytes of a segment that compaction has found unused.
+
+    opening: the value of `Index.opening` at that time. The write fails if the index was reopened since.
+    """
 
     number: int
     opening: int
@@ -171,7 +199,7 @@ class TruncateSegment(FreeSegment):
 
 @dataclass(slots=True)
 class Recount(ChunkWrite):
-    """Recompute a branch of the chunk tree."""
+    """Recompute a branch of the Merkle tree of chunks."""
 
     branch: int
 
@@ -185,7 +213,7 @@ class CloseSegment(ChunkWrite):
 
 @dataclass(slots=True)
 class NoteSample(ChunkWrite):
-    """Keep the sample of a segment."""
+    """Store the estimate of what compression would save in a segment."""
 
     number: int
     sample: Sample
@@ -212,7 +240,12 @@ class PendingAppend(NamedTuple):
 class ChunkBatch:
     """Combines writes. Results of earlier writes in the batch take precedence over the index.
 
-    entries: {chunk id: entry} to append; places: where they went. samples: {segment: its sample, None to remove it}.
+    Call `fold` for each write, `place` for each appended entry, and then `settle`.
+
+    writes: the resulting changes to the index.
+    entries: {chunk id: entry to append}.
+    places: {chunk id: its new place}.
+    samples: {segment: its compression estimate, None to remove it}.
     must_sync: whether the index must be synced, because recovery could not restore some changes from segments.
     """
 
@@ -234,6 +267,7 @@ class ChunkBatch:
         #: the chunks that lose an unreleased reference, and the stored ones that gain one
         self.released: set[bytes] = set()
         self.renewed: set[bytes] = set()
+        #: the chunks that this batch removes or quarantines
         self._gone: set[bytes] = set()
         self._adopted: dict[bytes, FoundEntry] = {}
         #: {chunk id: its place in the index}, as far as it was looked up
@@ -245,11 +279,12 @@ class ChunkBatch:
         """Read the rows that these writes need into the index's cache, all at once."""
         if len(writes) == 1:
             return
-        self._index.load("chunks", [one.chunk_id for one in writes if one.chunk_id])
+        self._index.load("chunks", [write.chunk_id for write in writes if write.chunk_id])
         rows = [
-            one.chunk_id + one.upload_id
-            for one in writes
-            if isinstance(one, Release | DropReference) or (isinstance(one, PutChunk | Confirm) and one.keeps_release)
+            write.chunk_id + write.upload_id
+            for write in writes
+            if isinstance(write, Release | DropReference)
+            or (isinstance(write, PutChunk | Confirm) and write.keeps_release)
         ]
         self._index.load("references", rows)
 
@@ -278,6 +313,7 @@ class ChunkBatch:
                 self._fold_for_segment(write)
 
     def _fold_for_segment(self, write: ChunkWrite) -> None:
+        """Add a write that concerns segment files or their damage."""
         match write:
             case RemoveSegment():
                 self.writes.delete("node", indexed_key(write.number))
@@ -288,7 +324,7 @@ class ChunkBatch:
             case AcceptDamage():
                 self._accept_damage(write.chunk_id)
             case Adopt():
-                self._adopted |= {one.header.chunk_id: one for one in write.entries}
+                self._adopted |= {entry.header.chunk_id: entry for entry in write.entries}
             case NoteEnd():
                 self._note_end(write)
             case CloseSegment():
@@ -300,7 +336,7 @@ class ChunkBatch:
         if write.end:
             self.writes.put("node", indexed_key(write.number), b"%d" % write.end)
         else:
-            # Or the next start would report the file again, when its chunks are long repaired.
+            # Forget the lost file, or the next start would report it again, long after its chunks were repaired.
             self.writes.put("node", LAST_SEGMENT_KEY, b"%d" % last_segment(self._index))
             self.writes.delete("node", indexed_key(write.number))
         self.must_sync = True
@@ -322,18 +358,23 @@ class ChunkBatch:
 
     def changed_places(self) -> list[PlaceChange]:
         """Return (chunk id, former place, new place) of each change. Call it just before the batch is applied."""
-        return [(one, self._stored_place(one), self.places.get(one)) for one in self.places.keys() | self._gone]
+        return [
+            (chunk_id, self._stored_place(chunk_id), self.places.get(chunk_id))
+            for chunk_id in self.places.keys() | self._gone
+        ]
 
     def settle(self) -> None:
         """Add the changes of the chunk tree and of checksums. Call it after the last `fold`."""
         # Last, so that no other write of the batch meets a chunk that is neither stored nor appended.
-        adopted = {chunk_id: one for chunk_id, one in self._adopted.items() if not self._has(chunk_id)}
-        for found in adopted.values():
-            self._adopt(found)
+        adopted = {chunk_id: candidate for chunk_id, candidate in self._adopted.items() if not self._has(chunk_id)}
+        for adopted_entry in adopted.values():
+            self._adopt(adopted_entry)
         for chunk_id in self.places.keys() | self._gone:
             before = self._stored_place(chunk_id)
             entry = self.entries.get(chunk_id) or adopted.get(chunk_id)
-            if (before is None) != (entry is None):
+            was_stored = before is not None
+            is_stored = entry is not None
+            if was_stored != is_stored:
                 self.trees.toggle_chunk(chunk_id)
             if entry is not None and entry.sums is not None:
                 store_sums(self.writes, chunk_id, entry.sums)
@@ -342,6 +383,7 @@ class ChunkBatch:
         self.trees.write_to(self.writes)
 
     def _adopt(self, found: FoundEntry) -> None:
+        """Index an entry of a segment file that has returned, with a reference if it has none."""
         chunk_id = found.header.chunk_id
         upload_id = found.header.upload_id
         self.place(chunk_id, found.place)
@@ -359,13 +401,13 @@ class ChunkBatch:
         return chunk_id in self.entries or (chunk_id not in self._gone and self._stored_place(chunk_id) is not None)
 
     def _put(self, write: PutChunk) -> None:
+        """Verify a chunk, and add it with its reference and hint."""
         sums = sums_to_store(write.body)
-        if (
-            not (write.is_verified or _has_checksum(write, sums))
-            and (actual := checked_id(write.chunk_id, write.body)) != write.chunk_id
-        ):
-            write.error = ChunkMismatch(write.chunk_id.hex(), actual.hex())
-            return
+        if not (write.is_verified or _has_checksum(write, sums)):
+            actual_id = checked_id(write.chunk_id, write.body)
+            if actual_id != write.chunk_id:
+                write.error = ChunkMismatch(write.chunk_id.hex(), actual_id.hex())
+                return
         if self._has(write.chunk_id):
             # The chunk is already stored; only the reference is new.
             self.must_sync = True
@@ -379,11 +421,12 @@ class ChunkBatch:
             self.must_sync = True
 
     def _move(self, move: Move) -> None:
+        """Add a copy of a chunk, unless the chunk was removed, moved or stored again since it was read."""
         place = self._stored_place(move.chunk_id) or self._index.quarantined(move.chunk_id)
         is_here = move.chunk_id not in self._gone and place == move.place
         if is_here and move.chunk_id not in self.entries:
-            unused = Reference(move.chunk_id, bytes(16), b"", 0)
-            reference = next(self._references_to(move.chunk_id), unused)
+            placeholder = Reference(move.chunk_id, bytes(16), b"", 0)
+            reference = next(self._references_to(move.chunk_id), placeholder)
             entry = PendingAppend(
                 reference.upload_id,
                 reference.key,
@@ -397,6 +440,7 @@ class ChunkBatch:
             self.entries[move.chunk_id] = entry
 
     def _quarantine(self, write: Quarantine) -> None:
+        """Move a chunk's index row to the quarantine, unless the damaged copy has been replaced already."""
         if write.chunk_id in self.entries or self._stored_place(write.chunk_id) != write.place:
             return
         self.writes.delete("chunks", write.chunk_id)
@@ -430,6 +474,7 @@ class ChunkBatch:
         self.must_sync = True
 
     def _renew(self, write: PutChunk | Confirm) -> None:
+        """Create a reference or set its time to now, unless it is released and must stay so."""
         held = self._reference(write.chunk_id, write.upload_id) if write.keeps_release else None
         if held is None or not held.is_released:
             since_ms = confirmation_ms(self._wall_ms(), is_listed=isinstance(write, Confirm) and write.is_listed)
@@ -438,6 +483,7 @@ class ChunkBatch:
                 self.renewed.add(write.chunk_id)
 
     def _release(self, write: Release) -> None:
+        """Queue a reference for collection, and mark it as released by setting its time to a special, low value."""
         held = self._reference(write.chunk_id, write.upload_id)
         since_ms = GUESSED_MS if write.is_guess else 0
         if held is not None and held.since_ms > since_ms:
@@ -446,10 +492,17 @@ class ChunkBatch:
             self.released.add(write.chunk_id)
 
     def _drop(self, write: DropReference) -> None:
+        """Remove a reference, and the chunk too if no other reference to it is stored or in this batch.
+
+        The caller of `drop_reference` has the evidence that the reference is not needed. That evidence applies to the
+        value that it read, so a reference that has changed since is kept.
+        """
         chunk_id = write.chunk_id
         upload_id = write.upload_id
         row = chunk_id + upload_id
-        if self._reference(chunk_id, upload_id) != (dropped := decode_reference(row, write.value)):
+        current = self._reference(chunk_id, upload_id)
+        dropped = decode_reference(row, write.value)
+        if current != dropped:
             return
         is_last = self._is_last(chunk_id, upload_id)
         if is_last and write.keeps_last:
@@ -466,9 +519,10 @@ class ChunkBatch:
             self._gone.add(chunk_id)
 
     def _is_last(self, chunk_id: bytes, upload_id: bytes) -> bool:
+        """Return whether no other upload refers to a chunk."""
         # Later rows first: references are dropped in order, and skipping all dropped ones each time is quadratic.
         others = chain(self._references_to(chunk_id, upload_id), self._references_to(chunk_id))
-        return all(one.upload_id == upload_id for one in others)
+        return all(reference.upload_id == upload_id for reference in others)
 
     def _references_to(self, chunk_id: bytes, first: bytes = b"") -> Iterator[Reference]:
         """Yield the references to a chunk: those of this batch, then the stored ones from an upload id on."""

@@ -1,4 +1,6 @@
-"""Checksums of the blocks of chunks, so that a read neither hashes a chunk again nor needs all of it.
+"""Keeps checksums of the blocks of chunks, so that a read neither hashes a chunk again nor needs all of it.
+
+A chunk's id is its hash. A "slice" is SLICE_SIZE_BYTES of a chunk.
 
 Problem: hashing a chunk takes a third of the time in which a node reads it from the page cache and sends it, and the
 hash can only verify the whole chunk, however little of it a client asks for.
@@ -24,9 +26,9 @@ from dynafs.storage.disk import Batch, ChunkPlace, Index, NotCached
 
 #: Chunks with checksums in memory, about 450 bytes each; the least recently used one is dropped.
 KNOWN_MAX = 16_384
-#: Blocks of a slice. In memory, those of a chunk whatever its size, or large chunks would take more of it.
+#: Blocks per slice in the index. In memory it is per chunk, whatever its size, so that large chunks take no more room.
 BLOCK_COUNT = 32
-#: In `node`, before the id of a chunk.
+#: Prefix of the index rows with checksums; the chunk's id follows.
 BLOCKS = b"blocks:"
 _SIZES = struct.Struct(">II")
 _SUM = struct.Struct(">I")
@@ -108,7 +110,8 @@ def remove_sums(batch: Batch, chunk_id: bytes, place: ChunkPlace) -> None:
 def stored_sums(index: Index, chunk_id: bytes, *, cached_only: bool = False) -> BlockSums | None:
     """Return the checksums in the index; None without a well-formed row. Raises StoreError."""
     try:
-        row = (index.get_cached if cached_only else index.get)("node", BLOCKS + chunk_id)
+        get = index.get_cached if cached_only else index.get
+        row = get("node", BLOCKS + chunk_id)
     except NotCached:
         return None
     if row is None or len(row) < _SIZES.size:

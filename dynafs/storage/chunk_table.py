@@ -1,4 +1,9 @@
-"""The chunks of one node, stored in segments, and the references to them."""
+"""Stores one node's chunks and the references to them.
+
+Chunk bytes are appended to segment files, and the index, the node's key-value database, has their places. A reference
+says that one upload uses a chunk; the chunk is removed with its last reference. All changes go through the lane, a
+group commit queue. `_commit` and what it calls run in the lane's thread, and the public methods in the event loop.
+"""
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
@@ -92,8 +97,10 @@ class ChunkTable:
         self.files = FileCheck(disk, self._segments, self.segments, progress, self._submit)
         #: called when a chunk may have become dead
         self.on_dead: Callable[[], None] = lambda: None
-        worker = self._worker = disk.worker("chunks")
-        self._segments.new.on_changed = self._segments.moved.on_changed = self._on_file_changed
+        worker = disk.worker("chunks")
+        self._worker = worker
+        self._segments.new.on_changed = self._on_file_changed
+        self._segments.moved.on_changed = self._on_file_changed
         #: the time that the last sync of a segment took
         self._sync_s = 0.0
         self._monotonic_s = worker.monotonic_s
@@ -104,7 +111,7 @@ class ChunkTable:
         return write.future
 
     def watch_damage(self, callback: Callable[[], None]) -> None:
-        """See the port."""
+        """Call a function when a read has quarantined a chunk, or a segment file was changed from outside."""
         self.reader.on_damage = callback
 
     def _on_file_changed(self) -> None:
@@ -123,8 +130,17 @@ class ChunkTable:
         checksum: int | None = None,
         is_followed: bool = False,
     ) -> asyncio.Future[None]:
-        """Store a chunk unless an intact copy is here, a reference as `confirm_reference` does, and an optional hint.
-        Fails with ChunkMismatch if the body matches neither the checksum (see StoreChunk) nor the id."""
+        """Store a chunk, unless an intact copy is here, and a reference to it.
+
+        The future fails with StoreFull, or with ChunkMismatch if the body matches neither the checksum nor the id.
+
+        key: the key of the record that the upload belongs to.
+        is_verified: the body is known to match the id.
+        hint: a hint for hinted handoff, stored in the same batch.
+        keeps_release: a released reference stays released.
+        checksum: the sender's checksum (see StoreChunk). If it matches, the body is not hashed.
+        is_followed: the sender's next chunk is on its way, so the sync may wait briefly for it.
+        """
         write = PutChunk(
             chunk_id,
             self._loop.create_future(),
@@ -150,12 +166,15 @@ class ChunkTable:
     def confirm_reference(
         self, chunk_id: bytes, upload_id: bytes, key: bytes, *, keeps_release: bool = False, is_listed: bool = False
     ) -> asyncio.Future[None]:
-        """Create a reference or renew its time; with keeps_release, a released one stays released. Fails with
-        ChunkMissing if the chunk is not stored here. is_listed: see `Reference.was_listed`."""
+        """Create a reference or renew its time. Fails with ChunkMissing if the chunk is not stored here.
+
+        keeps_release: a released reference stays released.
+        is_listed: see `Reference.was_listed`.
+        """
         return self._submit(Confirm(chunk_id, self._loop.create_future(), upload_id, key, keeps_release, is_listed))
 
     def release_reference(self, chunk_id: bytes, upload_id: bytes, *, is_guess: bool = False) -> asyncio.Future[None]:
-        """Mark a reference to be checked soon, if it exists."""
+        """Queue a reference, if it exists, so that garbage collection soon checks whether it is in use."""
         return self._submit(Release(chunk_id, self._loop.create_future(), upload_id, is_guess))
 
     def queue_references(self, references: Sequence[Reference]) -> asyncio.Future[None]:
@@ -163,7 +182,7 @@ class ChunkTable:
         return self._submit(EditQueue(b"", self._loop.create_future(), added=references))
 
     def update_queue(self, entries: Sequence[QueueEntry]) -> asyncio.Future[None]:
-        """Store the notes of entries, unless their references have changed."""
+        """Store what collection has noted in these queue entries, unless their references have changed."""
         return self._submit(EditQueue(b"", self._loop.create_future(), updated=entries))
 
     async def scan_queue(self, after: bytes, limit: int) -> list[QueueEntry]:
@@ -171,44 +190,52 @@ class ChunkTable:
         return await self._disk.read(scan_queue, self._index, after, limit)
 
     def deleted_bytes(self) -> int:
-        """See the port."""
+        """Return the stored size of the chunks whose references are all released, as far as they are counted."""
         return self._deleted.sizes.stored_bytes
 
     def deleted_sizes(self) -> ChunkSizes:
-        """See the port."""
+        """Return all size figures for the chunks of `deleted_bytes`."""
         return self._deleted.sizes
 
     async def count_deleted(self, limit: int) -> bool:
-        """See the port."""
+        """Count the deleted chunks of up to `limit` more queue entries, and return whether all are counted."""
         if not self._deleted.is_complete:
             await self.segments.between_commits(partial(self._deleted.count, limit))
         return self._deleted.is_complete
 
     def drop_reference(self, reference: Reference, *, keeps_last: bool = False) -> asyncio.Future[None]:
-        """Remove a reference unless it has changed since it was read. The chunk is removed with its last reference;
-        with keeps_last, both stay instead."""
+        """Remove a reference unless it has changed since it was read. The chunk goes with its last reference.
+
+        The caller (garbage collection, hinted handoff or conversion) must have the evidence that no record needs the
+        reference, or that the data is stored where it belongs.
+
+        keeps_last: do nothing if this is the chunk's last reference.
+        """
         value = encode_reference(reference.key, reference.since_ms)
         future = self._loop.create_future()
         self.on_dead()
         return self._submit(DropReference(reference.chunk_id, future, reference.upload_id, value, keeps_last))
 
     def _commit(self, writes: Sequence[ChunkWrite]) -> None:
+        """Run the chores of a batch, then commit its other writes, except unsafe attempts to free a segment."""
         changes = []
         for write in writes:
-            if not isinstance(write, Chore):
-                if not isinstance(write, FreeSegment) or self._may_free(write):
-                    changes.append(write)
-                continue
-            try:
-                write.run()
-            except DynafsError as error:
-                write.error = error
+            if isinstance(write, Chore):
+                try:
+                    write.run()
+                except DynafsError as error:
+                    write.error = error
+            elif not isinstance(write, FreeSegment) or self._may_free(write):
+                changes.append(write)
         if changes:
             self._disk.activity.is_used = True
             self._commit_chunks(changes)
 
     def _may_free(self, write: FreeSegment) -> bool:
-        """A failed assertion goes to the job, and costs the other writes of the batch nothing."""
+        """Return whether a segment may be removed or truncated. If not, set the write's error.
+
+        Even a failed assertion goes only to the job that asked, so that the other writes of the batch succeed.
+        """
         try:
             self.segments.check_unchanged(write.number)
             self.segments.assert_unused(write)
@@ -220,6 +247,7 @@ class ChunkTable:
         return write.error is None
 
     def _commit_chunks(self, writes: Sequence[ChunkWrite]) -> None:
+        """Append the new chunks, then update the index, and only then free the space of segments."""
         batch = ChunkBatch(self._index, self._wall_ms, self._sums)
         batch.load(writes)
         # Quarantines first, so that an intact copy in the same batch is not mistaken for a duplicate of the damaged
@@ -228,16 +256,16 @@ class ChunkTable:
             batch.fold(write)
         for number in batch.closed:
             self._segments.close_segment(number)
-        moved = [write.size_bytes for write in writes if isinstance(write, MoveChunks)]
-        if moved:
-            self._disk.make_room(sum(moved))
+        moved_sizes = [write.size_bytes for write in writes if isinstance(write, MoveChunks)]
+        if moved_sizes:
+            self._disk.make_room(sum(moved_sizes))
         try:
             self._append(batch, self._segments.new, is_synced=self._is_synced)
-            if moved:
+            if moved_sizes:
                 self._append(batch, self._segments.moved, is_synced=True)
                 assert batch.entries.keys() <= batch.places.keys(), "a chunk would leave its place without a new one"
         except StoreFull:
-            self._disk.make_room(sum(moved), was_refused=True)
+            self._disk.make_room(sum(moved_sizes), was_refused=True)
             # Compaction hurries on a full disk, so its own failures must not keep the disk in that state.
             if any(isinstance(write, PutChunk) for write in writes):
                 self._worker.call_soon(self._marks.note_refusal)
@@ -267,17 +295,22 @@ class ChunkTable:
 
     @contextmanager
     def _still_unused(self, write: FreeSegment) -> Iterator[None]:
-        """A reopened index may point into the segment again: it can regain rows, and recovery adds others."""
+        """Keep the index from reopening, and raise StoreFailed if it has since the segment was found unused.
+
+        A reopened index may point into the segment again: it can regain rows, and recovery adds others.
+        """
         with self._index.kept_open():
             if write.opening != self._index.opening:
                 raise StoreFailed(f"the index was reopened while segment {write.number} was rewritten")
             yield
 
     def _remove(self, removal: RemoveSegment) -> None:
+        """Delete a segment that compaction has emptied. Requires `_may_free`, and a sync of the index after it."""
         with self._still_unused(removal):
             self._segments.remove(removal.number)
 
     def _truncate(self, cut: TruncateSegment) -> None:
+        """Cut off the end of a segment that compaction has emptied, on the same evidence as `_remove`."""
         with self._still_unused(cut):
             size_bytes = self._segments.truncate(cut.number, cut.end)
         # Otherwise the next start would take the segment for one that has lost its end.
@@ -286,12 +319,14 @@ class ChunkTable:
         self._index.apply(writes)
 
     def _append(self, batch: ChunkBatch, writer: SegmentWriter, *, is_synced: bool) -> None:
+        """Append the batch's new or moved chunks, whichever this writer takes, and add their places to the batch."""
         is_moved = writer is self._segments.moved
         entries = {chunk_id: entry for chunk_id, entry in batch.entries.items() if entry.is_moved == is_moved}
         if not entries:
             return
 
         def latecomers() -> Entries:
+            """Add the puts that were queued meanwhile to the batch, and return their entries."""
             # The next chunks of an upload arrive while the first is written, and a sync costs a hard disk four seeks.
             known = len(batch.entries)
             if self._sync_s > SLOW_SYNC_S:
@@ -314,7 +349,7 @@ class ChunkTable:
             batch.place(chunk_id, ChunkPlace(*place[:3], entry.plain_size_bytes))
         batch.writes.put("node", indexed_key(writer.number), b"%d" % writer.offset)
         if is_moved and self.segments.is_compressing:
-            # These chunks have had their chance, whatever a sample would make of their headers.
+            # Compression was just tried on these chunks. A sample might still promise savings from their headers.
             batch.note_sample(writer.number, Sample(writer.offset, 0))
 
     def chunk_state(self, chunk_id: bytes) -> str:
@@ -372,9 +407,9 @@ def _is_followed(write: ChunkWrite) -> bool:
 
 
 def _with_headers(entries: dict[bytes, PendingAppend]) -> Entries:
-    found: Entries = []
-    for chunk_id, one in entries.items():
-        is_compressed = one.plain_size_bytes is not None
-        header = encode_entry_header(chunk_id, one.upload_id, one.key, len(one.body), is_compressed=is_compressed)
-        found.append((header, one.body))
-    return found
+    encoded: Entries = []
+    for chunk_id, entry in entries.items():
+        is_compressed = entry.plain_size_bytes is not None
+        header = encode_entry_header(chunk_id, entry.upload_id, entry.key, len(entry.body), is_compressed=is_compressed)
+        encoded.append((header, entry.body))
+    return encoded

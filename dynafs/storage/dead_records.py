@@ -1,4 +1,7 @@
-"""Where replaced records still take space in the index, which contains the small files.
+"""Tracks the space that overwritten and deleted ("dead") records take in the index, and frees it by compaction.
+
+This matters because records contain the contents of small files. A "slice" is a key range of about one RocksDB table,
+and a "fact" is a named value that the node stores in its index.
 
 Problem: RocksDB compacts in proportion to what is written. A tombstone is tiny, so the contents that it hides stay.
 
@@ -34,7 +37,10 @@ UNCOUNTED_SHARE = 0.02
 
 
 class DeadRange(NamedTuple):
-    """Keys with replaced records. is_uncounted: it may have any amount more."""
+    """A range of keys, from `first` to `last` inclusive, with `size_bytes` of dead records.
+
+    is_uncounted: its tables were written before counting began, so it may have any amount more.
+    """
 
     first: bytes
     last: bytes
@@ -60,8 +66,9 @@ class DeadRecords:
         self._marks = marks
         self._put_fact = put_fact
         self._slices = disk.index.slices("records")
-        #: {slice: its dead range}, and the ranges that are being compacted
+        #: {slice number: its dead range}
         self._ranges: dict[int, DeadRange] = {}
+        #: the ranges that are being compacted
         self._taken: list[DeadRange] = []
         #: {key: replaced bytes} that are in no range yet
         self._recent = defaultdict[bytes, int](int)
@@ -75,6 +82,7 @@ class DeadRecords:
         self._add(self._stored())
 
     def _stored(self) -> list[DeadRange]:
+        """Return the saved ranges. If none can be read, the whole index is one uncounted range."""
         with suppress(StoreError, msgspec.DecodeError):
             return msgspec.msgpack.decode(self._index.get("node", FACT.encode()) or b"", type=list[DeadRange])
         self._is_stored = False
@@ -114,19 +122,25 @@ class DeadRecords:
         self.save()
 
     def _update(self) -> None:
-        """Follow the tables, and add the recent records."""
+        """Redistribute the ranges if RocksDB's tables have changed, and add the recently replaced records."""
         with suppress(StoreError):
             if (slices := self._index.slices("records")) is not self._slices:
                 self._slices = slices
                 former = self._ranges
                 self._ranges = {}
                 self._add(former.values())
-        keys = defaultdict[int, list[bytes]](list)
+        keys_by_slice = defaultdict[int, list[bytes]](list)
         for key in self._recent:
-            keys[self._slices.number_of(key)].append(key)
-        self._add(DeadRange(min(some), max(some), sum(map(self._recent.pop, some))) for some in keys.values())
+            keys_by_slice[self._slices.number_of(key)].append(key)
+        self._add(map(self._pop_recent, keys_by_slice.values()))
+
+    def _pop_recent(self, keys: list[bytes]) -> DeadRange:
+        """Remove keys from the recently replaced ones, and return the range that covers them."""
+        size_bytes = sum(map(self._recent.pop, keys))
+        return DeadRange(min(keys), max(keys), size_bytes)
 
     def _add(self, ranges: Iterable[DeadRange]) -> None:
+        """Spread each range evenly over the slices that it overlaps, up to what a slice can contain."""
         slices = self._slices
         unflushed_bytes = self._index.unflushed_bytes()
         for whole in ranges:
@@ -140,29 +154,41 @@ class DeadRecords:
                 self._ranges[number] = part._replace(size_bytes=min(part.size_bytes, size_bytes_max))
 
     def _share(self, number: int) -> float:
+        """Return the fraction of a slice that is dead."""
         dead = self._ranges[number]
         share = dead.size_bytes / max(self._slices.sizes_bytes[number], 1)
         return max(share, UNCOUNTED_SHARE) if dead.is_uncounted else share
 
     def _due(self, share_min: float) -> set[int]:
+        """Return the numbers of the slices of which at least this fraction is dead."""
         self._update()
         return {number for number in self._ranges if self._share(number) >= share_min}
 
     def dead_bytes(self, share_min: float = 0.0) -> int:
-        """See `Store.dead_index_bytes`."""
+        """Return an upper estimate of the dead bytes in slices with at least this dead share, or in compaction."""
         due = [self._ranges[number] for number in self._due(share_min)]
-        return sum(one.size_bytes for one in (*due, *self._taken))
+        return sum(dead.size_bytes for dead in (*due, *self._taken))
 
     async def compact(self, share_min: float, slices_max: int) -> tuple[int, int] | None:
-        """See `Store.compact_records`."""
+        """Compact the slice with the highest dead share, together with its neighbours.
+
+        Return (dead bytes, total size) of those slices, or None if none qualifies. RocksDB drops only rows that later
+        writes have replaced, whatever the estimates say.
+
+        share_min: the dead share that each slice must have.
+        """
         if not (due := self._due(share_min)):
             return None
         low = high = max(due, key=self._share)
         while high - low + 1 < slices_max and not due.isdisjoint((low - 1, high + 1)):
-            low, high = (low, high + 1) if high + 1 in due else (low - 1, high)
+            if high + 1 in due:
+                high += 1
+            else:
+                low -= 1
         size_bytes = sum(self._slices.sizes_bytes[low : high + 1])
         # Records that are replaced from now on begin new ranges.
-        taken = self._taken = [self._ranges.pop(number) for number in range(low, high + 1)]
+        taken = [self._ranges.pop(number) for number in range(low, high + 1)]
+        self._taken = taken
         compact = partial(self._index.compact, is_last=len(taken) == len(due), is_full=self._marks.was_full)
         try:
             await self._disk.read(compact, "records", taken[0].first, taken[-1].last)
@@ -171,7 +197,7 @@ class DeadRecords:
             raise
         finally:
             self._taken = []
-        dead_bytes = sum(one.size_bytes for one in taken)
+        dead_bytes = sum(dead.size_bytes for dead in taken)
         self._unsaved_bytes += max(dead_bytes, 1)
         self.save()
         return dead_bytes, size_bytes

@@ -1,4 +1,7 @@
-"""The size of deleted data that waits for collection: the chunks whose references are all released.
+"""Counts the size of deleted chunks that still wait for garbage collection.
+
+Each upload that uses a chunk has a reference to it, which a delete releases. A chunk counts as deleted once all its
+references are released.
 
 A released reference alone says nothing: the parts of every multipart upload are released, and their chunks live on.
 
@@ -42,17 +45,21 @@ class DeletedChunks:
             self.sizes = ChunkSizes()
             self._opening = self._index.opening
             self._counted_to = b""
-        page = scan_queue(self._index, self._counted_to and self._counted_to + _LAST_UPLOAD, limit)
+        after = self._counted_to + _LAST_UPLOAD if self._counted_to else b""
+        page = scan_queue(self._index, after, limit)
         chunk_ids = {entry.row[:CHUNK_ID_SIZE_BYTES] for entry in page}
         self.sizes = _sum(self.sizes, *map(self._if_deleted, chunk_ids))
         self._counted_to = max(chunk_ids) if len(page) == limit else _LAST_CHUNK
 
     @contextmanager
     def following(self, released: Collection[bytes], changed: Collection[bytes]) -> Iterator[None]:
-        """Return the context in which a batch is applied. released: the chunks that it may make deleted ones.
-        changed: those that it uses again, moves or removes."""
+        """Update the count by comparing the affected chunks before and after a batch is applied in this context.
+
+        released: the chunks of which the batch releases a reference.
+        changed: the chunks that it uses again, moves or removes.
+        """
         touched = {*released, *changed} if self.sizes.stored_bytes else released
-        counted = [one for one in touched if one <= self._counted_to]
+        counted = [chunk_id for chunk_id in touched if chunk_id <= self._counted_to]
         before = self._total(counted)
         yield
         # What an older version has released is not in the queue, and was never added.
@@ -60,6 +67,7 @@ class DeletedChunks:
         self.sizes = _sum(left, self._total(counted))
 
     def _total(self, chunk_ids: Collection[bytes]) -> ChunkSizes:
+        """Return the total sizes of the deleted ones among these chunks."""
         try:
             return _sum(*map(self._if_deleted, chunk_ids))
         except StoreError:
@@ -68,6 +76,7 @@ class DeletedChunks:
             return ChunkSizes()
 
     def _if_deleted(self, chunk_id: bytes) -> ChunkSizes:
+        """Return the sizes of a chunk if it is stored and all its references are released, else zeros."""
         if (place := self._index.chunk(chunk_id)) is None:
             return ChunkSizes()
         for row, value in self._index.scan("references", chunk_id):
@@ -76,7 +85,9 @@ class DeletedChunks:
             if not decode_reference(row, value).has_ended:
                 return ChunkSizes()
         plain_bytes = place.chunk_size_bytes
-        return ChunkSizes(place.size_bytes, plain_bytes - place.size_bytes, plain_bytes if is_fragment(chunk_id) else 0)
+        saved_bytes = plain_bytes - place.size_bytes
+        fragment_bytes = plain_bytes if is_fragment(chunk_id) else 0
+        return ChunkSizes(place.size_bytes, saved_bytes, fragment_bytes)
 
 
 def _sum(*sizes: ChunkSizes) -> ChunkSizes:

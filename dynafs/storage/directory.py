@@ -1,4 +1,4 @@
-"""The data directory: identity, lock, format.
+"""Opens and locks a node's data directory, and checks its identity and format. It has these entries:
 
     LOCK           locked by the running node
     dynafs.json    format, cluster, node, generation
@@ -57,7 +57,7 @@ BALLAST_FILE = "ballast"
 RING_FILE = "ring"
 POSITION_FILE = "position"
 ASIDE_PREFIX = "aside-"
-#: Of the folders with what a node held when it found itself out of the ring.
+#: Prefix of the folders with the data that a node held when it found that it was no longer in the ring.
 FORMER_PREFIX = ASIDE_PREFIX + "former-"
 SETTINGS_FILE = "settings.toml"
 CA_KEY_FILE = "ca-key.pem"
@@ -70,7 +70,8 @@ MOVING_FILE = "moving"
 OWNER_FILE = "owner.json"
 NODE_FOLDER_PREFIX = "node-"
 INIT_FILE = "init-disk"
-#: An empty file, so that it fits on a full disk. Not in the index, which is what has lost writes.
+#: Its existence is the alarm, so that it works on a full disk; its contents, if any, describe the missing disk. It is
+#: kept outside the index, which is what has lost writes.
 LOSS_FILE = "lost-writes"
 REVOCATIONS_FILE = "revoked-keys"
 REMOVE_AND_RESTART = "restore the file, or remove it and start again: the node then prints a command that writes it"
@@ -105,9 +106,14 @@ OUR_ENTRIES = frozenset(
 
 
 class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Identifies the owner of the data. generation: random, renewed for an empty directory, so that a node that has
-    lost its disk writes as a new actor. index_dir: where the index was last opened, if not in this directory.
-    compresses_by_default: False if 0.1.0 has created the directory."""
+    """The contents of `dynafs.json`, which identify the owner of the data.
+
+    format: releases that read only lower formats refuse the directory.
+    generation: a random id, renewed for an empty directory and after lost writes, so that the node then writes as a new
+        actor in version vectors.
+    index_dir: where the index was last opened, if not in this directory.
+    compresses_by_default: False if 0.1.0 has created the directory.
+    """
 
     format: int
     cluster: str
@@ -154,6 +160,7 @@ def read_identity(directory: Path, cluster: str, node: str) -> Identity | None:
 
 
 def _identity_cure(path: Path, cluster: str, node: str) -> str:
+    """Return the advice for a missing or damaged identity file, with a command that writes a new one."""
     generation = os.urandom(GENERATION_SIZE_BYTES).hex()
     # The former format is unknown, so no earlier release may open the directory.
     identity = Identity(DIRECTORY_FORMAT, cluster, node, generation, compresses_by_default=True)
@@ -205,7 +212,11 @@ class DataDirectory:
     def __init__(
         self, path: Path, cluster: str, node: str, new_generation: str, index_home: Path | None = None
     ) -> None:
-        """Open or create the directory. Raises StoreRefused if it cannot be used."""
+        """Open or create the directory. Raises StoreRefused if it cannot be used.
+
+        new_generation: the generation to use if the directory is new or has lost its index.
+        index_home: the directory that contains `index/`, by default the data directory.
+        """
         self.path = path
         self.index_home = index_home or path
         self._opened = ExitStack()
@@ -253,8 +264,13 @@ class DataDirectory:
         return file
 
     def pin(self, path: Path | None = None) -> Path:
-        """Return a path that leads to this directory even after another one has taken its place, where the system has
-        such paths. RocksDB would otherwise create and delete files in the other one. Raises OSError."""
+        """Return a path that keeps leading to a directory even after another one has taken its place.
+
+        RocksDB would otherwise create and delete files in the other one. Without /proc, this is the ordinary path.
+
+        path: the directory, by default the data directory.
+        Raises OSError.
+        """
         path = path or self.path
         fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         self._opened.callback(os.close, fd)
@@ -262,8 +278,10 @@ class DataDirectory:
         return pinned if is_dir(pinned) else path
 
     def _tighten_permissions(self) -> None:
-        """Remove the permissions of group and others, except from a data directory that also contains foreign files;
-        its subdirectories are still protected."""
+        """Remove the permissions of group and others.
+
+        A data directory that also contains foreign files is left as it is, but its subdirectories are still protected.
+        """
         for directory in (self.index_path, self.segments_path, self.path):
             mode = stat.S_IMODE(directory.stat().st_mode) if exists(directory) else 0
             if not mode & OTHERS:
@@ -280,6 +298,7 @@ class DataDirectory:
                 log.info("directory.tightened", path=str(directory), mode=f"{mode:04o}")
 
     def _load_identity(self, cluster: str, node: str, new_generation: str) -> None:
+        """Read or create the identity, and start a new generation if the index is gone."""
         stored = read_identity(self.path, cluster, node)
         self.identity = stored or Identity(FIRST_FORMAT, cluster, node, new_generation, compresses_by_default=True)
         identity = self._located(self.identity)
@@ -294,7 +313,10 @@ class DataDirectory:
             self.note_lost_index()
 
     def _open_index_home(self, *, is_new: bool) -> None:
-        """Prepare the directory of a separate index. is_new: the data directory was empty."""
+        """Do nothing. `SplitDirectory` overrides this to prepare the directory of a separate index.
+
+        is_new: the data directory was empty.
+        """
 
     def _has_run(self) -> bool:
         """Return whether a node has served from here before, as opposed to a first start that was interrupted."""
@@ -306,6 +328,7 @@ class DataDirectory:
             position.note_lost_index()
 
     def _located(self, identity: Identity) -> Identity:
+        """Return the identity with the index's current location."""
         return msgspec.structs.replace(identity, index_dir="")
 
     def renew(self, generation: str) -> None:
@@ -320,6 +343,7 @@ class DataDirectory:
                 self._keep(msgspec.structs.replace(self.identity, format=number))
 
     def _keep(self, identity: Identity) -> None:
+        """Store an identity durably, and use it from now on."""
         write_durably(self.path / IDENTITY_FILE, msgspec.json.format(msgspec.json.encode(identity)))
         self.identity = identity
 
@@ -347,10 +371,10 @@ def is_ours(name: str) -> bool:
 
 def make_durably(path: Path) -> None:
     """Create a private directory and its missing parents, and sync the new entries."""
-    missing = [one for one in (path, *path.parents) if not exists(one)]
+    missing = [folder for folder in (path, *path.parents) if not exists(folder)]
     path.mkdir(mode=PRIVATE_DIRECTORY, parents=True, exist_ok=True)
-    for one in missing:
-        sync_directory(one.parent)
+    for folder in missing:
+        sync_directory(folder.parent)
 
 
 def write_durably(path: Path, data: bytes) -> None:

@@ -1,4 +1,6 @@
-"""Puts of chunks that are stored already.
+"""Verifies the stored copy when a chunk is put a second time, and replaces that copy if it is damaged.
+
+The "lane" is the group commit queue for chunks. A quarantined copy stays on the disk, but is no longer served.
 
 Problem: the stored copy may be damaged without anybody knowing. A put that relied on it would confirm a file that
 cannot be read, and throw away the bytes that could have repaired it.
@@ -37,7 +39,11 @@ class DuplicateChecks:
         submit: Callable[[ChunkWrite], asyncio.Future[None]],
         quarantine: Callable[[bytes, ChunkPlace], ChunkCorrupt],
     ) -> None:
-        """submit: queues a write in the lane. quarantine: reports a damaged copy."""
+        """Create the checker in the running event loop.
+
+        submit: queues a write in the lane.
+        quarantine: reports a damaged copy.
+        """
         self._disk = disk
         self._files = files
         self._submit = submit
@@ -64,12 +70,13 @@ class DuplicateChecks:
             resolve(write.future, task.exception())
 
     async def _check(self, write: PutChunk, place: ChunkPlace) -> None:
+        """Compare the stored copy with the put's body. Replace it if it differs and the body matches the hash."""
         if await self._disk.read(self._is_intact, write, place):
             return
         # A checksum is not enough to prefer the body to a stored copy.
         if (actual := checked_id(write.chunk_id, write.body)) != write.chunk_id:
             raise ChunkMismatch(write.chunk_id.hex(), actual.hex())
-        # Otherwise the copy was moved or replaced in the meantime.
+        # A copy that was moved or replaced in the meantime must not be quarantined.
         if self._disk.index.chunk(write.chunk_id) == place:
             self._quarantine(write.chunk_id, place)
             # The file may be gone, and would take the good copy with it.
@@ -78,14 +85,18 @@ class DuplicateChecks:
         await self._submit(again)
 
     def _is_intact(self, write: PutChunk, place: ChunkPlace) -> bool:
+        """Return whether the copy equals the body and has a valid header. Blocks.
+
+        Raises StoreError if the cause of a failed read is not damage, but for example a missing permission.
+        """
         start = max(place.offset - ENTRY_HEADER_SIZE_BYTES - KEY_SIZE_BYTES_MAX, 0)
         try:
-            # By its name: a file that was removed can still be read through an open descriptor.
+            # Check that the file exists: one that was removed can still be read through an open descriptor.
             self._disk.segments.size_bytes(place.segment)
             before = self._files.read_uncompressed(ChunkPlace(place.segment, start, place.offset - start))
-            return (
-                ends_with_header(bytes(before), write.chunk_id) and self._files.read_uncompressed(place) == write.body
-            )
+            if not ends_with_header(bytes(before), write.chunk_id):
+                return False
+            return self._files.read_uncompressed(place) == write.body
         except (OSError, StoreFailed) as error:
             if obstacle_of(error) is None:
                 return False

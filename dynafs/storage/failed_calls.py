@@ -1,4 +1,4 @@
-"""System calls that a node can do without. A sandbox may refuse them, which would otherwise go unnoticed."""
+"""Logs failures of optional system calls. A sandbox may refuse them, which would otherwise go unnoticed."""
 
 import ctypes
 import errno

@@ -1,4 +1,7 @@
-"""A first start refuses an existing entry that it would replace."""
+"""Keeps a new node from overwriting a user's files that happen to have the names of its own.
+
+Only directories that no node has used yet are checked.
+"""
 
 import glob
 import os
@@ -14,13 +17,24 @@ from dynafs.wire.ring import decode_ring_state
 
 #: Patterns of what a node overwrites or deletes. It makes none before its identity, so an interrupted start resumes.
 _REPLACED = (
-    *(directory.RING_FILE, "ring.new", directory.POSITION_FILE, directory.BALLAST_FILE, directory.MOVING_FILE),
-    *(directory.SNAPSHOT_FOLDER, directory.INDEX_DRAFT, "checkpoints/draft", "checkpoints/????????T*Z-*"),
+    directory.RING_FILE,
+    "ring.new",
+    directory.POSITION_FILE,
+    directory.BALLAST_FILE,
+    directory.MOVING_FILE,
+    directory.SNAPSHOT_FOLDER,
+    directory.INDEX_DRAFT,
+    "checkpoints/draft",
+    "checkpoints/????????T*Z-*",
 )
 
 
 def check_first_start(data: Path, index_home: Path | None = None, *, issues_certificate: bool = False) -> None:
-    """Raise StoreRefused if a new node would replace somebody's files. Changes nothing. Raises OSError."""
+    """Raise StoreRefused if a new node would replace somebody's files. Changes nothing. Raises OSError.
+
+    index_home: the directory that will contain `index/`.
+    issues_certificate: the node will write its own TLS certificate.
+    """
     if not _was_used(data):
         check_absent(data, *_REPLACED)
         if issues_certificate and not is_our_certificate(data / directory.CERTIFICATE_FILE):
@@ -31,8 +45,9 @@ def check_first_start(data: Path, index_home: Path | None = None, *, issues_cert
 
 def check_absent(folder: Path, *patterns: str) -> None:
     """Raise StoreRefused if anything but an empty folder matches one of the patterns. Raises OSError."""
-    found = [folder / name for one in patterns for name in glob.glob(one, root_dir=folder)]  # noqa: PTH207
-    if taken := ", ".join(str(path) for path in found if not is_dir(path) or any(path.iterdir())):
+    matches = [folder / name for pattern in patterns for name in glob.glob(pattern, root_dir=folder)]  # noqa: PTH207
+    taken = ", ".join(str(path) for path in matches if not is_dir(path) or any(path.iterdir()))
+    if taken:
         raise StoreRefused(f"dynafs would replace {taken}; move that away, or choose an empty directory")
 
 
@@ -46,8 +61,9 @@ def is_our_certificate(path: Path, *, default: bool = False) -> bool:
 def _was_used(home: Path) -> bool:
     """Return whether a node has used a directory, even if its identity has been removed since."""
     signs = ([directory.IDENTITY_FILE], [directory.OWNER_FILE], [directory.LOCK_FILE, directory.KEY_FILE])
-    if any(all(os.path.lexists(home / name) for name in names) for names in signs):
-        return True
+    for names in signs:
+        if all(os.path.lexists(home / name) for name in names):
+            return True
     # A running node may write its ring to a disk that has just been emptied.
     with suppress(DynafsError, OSError):
         decode_ring_state((home / directory.RING_FILE).read_bytes())

@@ -24,7 +24,7 @@ SAMPLED_CHUNKS = 32
 
 
 def name_index(index: Path, identity: Identity) -> None:
-    """Note in an index whose it is, unless that is done. A node must also start on a full disk, so nothing raises."""
+    """Write the owner's name into an index that has none. Errors are ignored, since the disk may be full."""
     with suppress(OSError):
         if _names_in(index) is None:
             write_durably(index / NODE_FILE, msgspec.json.encode((identity.cluster, identity.node)))
@@ -41,6 +41,7 @@ def check_index_name(index: Path, cluster: str, node: str) -> None:
 
 
 def _names_in(index: Path) -> tuple[str, str] | None:
+    """Return the (cluster, node) that an index belongs to, None if that is unknown."""
     with suppress(OSError, UnicodeDecodeError, msgspec.DecodeError):
         return msgspec.json.decode((index / NODE_FILE).read_bytes(), type=tuple[str, str])
     return None
@@ -61,6 +62,7 @@ def foreign_segment(index: Index, segments: SegmentMedium) -> int | None:
 
 
 def _has_header(file: SegmentFile, chunk_id: bytes, place: ChunkPlace) -> bool:
+    """Return whether the chunk's own header precedes the place that the index has for it."""
     before = bytearray(min(place.offset, ENTRY_HEADER_SIZE_BYTES + KEY_SIZE_BYTES_MAX))
     file.read_into(memoryview(before), place.offset - len(before))
     return ends_with_header(bytes(before), chunk_id)

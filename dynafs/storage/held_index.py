@@ -8,6 +8,9 @@ that folder stays, named after the position that it should have had. Files that 
 as well. If they complete the held index, it becomes the live one again.
 
 Alternatives: a node that refused to start could not resync by itself after a real loss.
+
+That second folder is the "held" index. A position names a commit by its run (one opening of the store) and its number
+in that run (`progress`). `home` is the directory that contains `index/`.
 """
 
 import mmap
@@ -58,6 +61,7 @@ def hold_index(home: Path, confirmed: Position | None) -> None:
 
 
 def _link_files(index: Path, held: Path) -> None:
+    """Hard-link the tables, logs and manifests of an index into the folder `held`."""
     files = [*data_files(index), *manifests(index)]
     if any(_is_other_file(held / file.name, file) for file in files):
         # A start has failed, and files were exchanged since. Either set may be the good one.
@@ -104,7 +108,11 @@ def hold_returned_files(home: Path) -> None:
 
 
 def restore_held_index(home: Path) -> None:
-    """Go back to a held index whose missing files have returned. The live one must be closed. Raises OSError."""
+    """Go back to a held index whose missing files have returned. The live one must be closed. Raises OSError.
+
+    The live index is set aside, not deleted. The held index's folder is deleted once the index has moved out of it,
+    which requires that it would open with the position that it lacked.
+    """
     hold_returned_files(home)
     for aside, lacked in _incomplete_indexes(home).items():
         if not exists(aside / _RETURNED_FILE):
@@ -122,6 +130,7 @@ def restore_held_index(home: Path) -> None:
 
 
 def _keep(folder: Path, suffix: str = "") -> None:
+    """Give the folder of a held index a permanent, unique name, so that no later start deletes it."""
     aside = folder.rename(folder.with_name(f"{ASIDE_PREFIX}{int(time.time())}-{secrets.token_hex(4)}{suffix}"))
     sync_directory(aside.parent)
     log.warning("store.set_aside", path=str(aside))
@@ -138,28 +147,33 @@ def _is_other_file(link: Path, file: Path) -> bool:
 
 def _incomplete_indexes(home: Path) -> dict[Path, Position]:
     """Return {folder of a held index: the position that it lacks}, the oldest first."""
-    found = {}
+    lacked_by_folder = {}
     for aside in sorted(files_in(home, ASIDE_PREFIX)):
-        if (named := _LACKING.fullmatch(aside.name)) and exists(aside / "index"):
-            found[aside] = Position(named[1], int(named[2]))
-    return found
+        if (match := _LACKING.fullmatch(aside.name)) and exists(aside / "index"):
+            lacked_by_folder[aside] = Position(match[1], int(match[2]))
+    return lacked_by_folder
 
 
 def _logs_of_run(index: Path, run: str) -> list[Path]:
     """Return the logs that a run has written. Every batch of records names its run, and no log outlives its run."""
     logs = files_in(index, suffix=".log")
-    named = [one for one in logs if _contains(one, run_key(run))]
+    of_run = [path for path in logs if _contains(path, run_key(run))]
+    if not of_run:
+        return []
     # A log with nothing but chunk entries names no run, but RocksDB would stop at the gap that it leaves.
-    earlier = [one for one in logs if named and one < max(named) and not _contains(one, run_key(""))]
-    return [*earlier, *named]
+    last = max(of_run)
+    earlier = [path for path in logs if path < last and not _contains(path, run_key(""))]
+    return [*earlier, *of_run]
 
 
 def _returned_manifests(index: Path, held: Path) -> list[Path]:
+    """Return the manifests in the live index that it does not use, and whose names the held index has."""
     current = current_manifest(index)
-    return [one for one in manifests(index) if one != current and exists(held / one.name)]
+    return [manifest for manifest in manifests(index) if manifest != current and exists(held / manifest.name)]
 
 
 def _contains(path: Path, wanted: bytes) -> bool:
+    """Return whether a file contains these bytes."""
     # An empty file cannot be mapped, and a running index may delete a log.
     with (
         suppress(ValueError, FileNotFoundError),

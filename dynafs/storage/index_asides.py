@@ -1,7 +1,8 @@
-"""Indexes that are set aside in `aside-*/index`, and how one of them becomes the live index again.
+"""Moves an index out of the way, into `aside-*/index`, and makes such a "displaced" index the live one again.
 
-An index is never deleted, because every node may have met the same slip. One that a node displaces by itself is
-*unchecked* until the node has seen all its records in the live index (`admin.export.aside_check`).
+An index is never deleted, because the same mistake, such as a missing mount, may have hit every node. One that a node
+displaces by itself is "unchecked" until the node has seen all its records in the live index
+(`admin.export.aside_check`). Garbage collection waits for that.
 """
 
 from contextlib import closing, suppress
@@ -19,7 +20,8 @@ from dynafs.storage.progress import has_reached
 
 log = get_logger()
 
-#: Beside an index that needs no comparison. Empty, to fit on a full disk. Releases up to 0.8.0 never wrote it.
+#: Marks a folder whose index needs no comparison. It is empty, to fit on a full disk.
+#: Releases up to 0.8.0 never wrote it.
 CHECKED_FILE = "checked"
 
 

@@ -1,4 +1,7 @@
-"""The directory that contains `index/`: the data directory itself, or `storage.index_dir`.
+"""Finds, checks and moves a node's index, which may be on another device than its data directory.
+
+The index's "home" is the directory that contains `index/`: the data directory itself, or `storage.index_dir`. A
+generation is a random id that a data directory renews after each loss of writes.
 
 Problem: two devices can be lost, swapped or restored independently, and an index is only valid with its own segments.
 
@@ -51,7 +54,10 @@ SPLIT_FORMAT = 2
 
 
 class _Owner(msgspec.Struct, frozen=True):
-    """generations: two while the generation changes, because the two devices cannot be written atomically."""
+    """The contents of `owner.json`, which ties a separate index to its data directory.
+
+    generations: two while the generation changes, because the two devices cannot be written atomically.
+    """
 
     cluster: str
     node: str
@@ -80,6 +86,7 @@ def _has_last_write(index: Path, data: Path) -> bool:
 
 
 def _is_paired(home: Path, identity: Identity) -> bool:
+    """Return whether the owner file in `home` names this node and its current generation."""
     owner = _read_owner(home)
     return owner is not None and owner.node == identity.node and identity.generation in owner.generations
 
@@ -101,6 +108,7 @@ def _write_owner(home: Path, identity: Identity, *former: str) -> None:
 
 
 def _check_owner(home: Path, cluster: str, node: str) -> None:
+    """Raise StoreRefused if an index directory belongs to another node, or has data but no owner file."""
     owner = _read_owner(home)
     if owner is None and (exists(home / "index") or exists(home / IDENTITY_FILE)):
         raise StoreRefused(
@@ -157,6 +165,10 @@ class SplitDirectory(DataDirectory):
     """A data directory whose index is in a second directory."""
 
     def _open_index_home(self, *, is_new: bool) -> None:
+        """Lock the index directory, and pair it with the data directory by the rule of this module.
+
+        is_new: the data directory was empty.
+        """
         home = self.index_home
         make_durably(home)
         self._opened.enter_context(locked(home))
@@ -188,6 +200,7 @@ class SplitDirectory(DataDirectory):
         return msgspec.structs.replace(identity, format=number, index_dir=str(self.index_home))
 
     def _keep(self, identity: Identity) -> None:
+        """Store an identity. The owner file names both generations meanwhile, so that a crash leaves them paired."""
         _write_owner(self.index_home, identity, self.identity.generation)
         super()._keep(identity)
         _write_owner(self.index_home, identity)
@@ -200,6 +213,7 @@ def open_directory(settings: Settings, new_generation: str) -> DataDirectory:
 
 
 def _open_unchecked(settings: Settings, new_generation: str) -> DataDirectory:
+    """Open a node's directories without `check_index_home`, and record the index's location in the identity."""
     data = Path(settings.node.data_dir)
     home = index_home_of(settings)
     kind = DataDirectory if home == data else SplitDirectory
@@ -230,7 +244,9 @@ def draft_copy(index: Path, home: Path, stack: ExitStack) -> Path:
 def move_index(settings: Settings, new_generation: str) -> Path | None:
     """Move a stopped node's index to where the settings say. Return where it was, None if it is there already.
 
-    The original is deleted last, so an interruption loses nothing. Raises StoreRefused, OSError.
+    The original is deleted only after the copy is synced and the identity names it, so an interruption loses nothing.
+
+    Raises StoreRefused, OSError.
     """
     data = Path(settings.node.data_dir)
     home = index_home_of(settings)
@@ -256,7 +272,9 @@ def move_index(settings: Settings, new_generation: str) -> Path | None:
     # This records the new place in the identity, which commits the move.
     with _open_unchecked(settings, new_generation):
         shutil.rmtree(former / INDEX_DRAFT, ignore_errors=True)
-        shutil.rmtree((former / "index").rename(former / INDEX_DRAFT))
+        # Renamed first, so that a half-deleted index cannot pass for a whole one.
+        discarded = (former / "index").rename(former / INDEX_DRAFT)
+        shutil.rmtree(discarded)
         sync_directory(former)
         (former / MOVING_FILE).unlink()
         if former != data:

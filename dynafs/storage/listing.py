@@ -6,6 +6,6 @@ from pathlib import Path
 def files_in(directory: Path, prefix: str = "", suffix: str = "") -> list[Path]:
     """Return the entries whose names begin and end like this, none if there is no such directory. Raises OSError."""
     try:
-        return [one for one in directory.iterdir() if one.name.startswith(prefix) and one.name.endswith(suffix)]
+        return [path for path in directory.iterdir() if path.name.startswith(prefix) and path.name.endswith(suffix)]
     except (FileNotFoundError, NotADirectoryError):
         return []

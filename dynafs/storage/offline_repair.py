@@ -1,4 +1,8 @@
-"""Repairs of a stopped node's data directory, started by an operator."""
+"""Repairs or replaces the index of a stopped node, for the `dynafs storage` commands.
+
+The places of chunks can be rebuilt from the segment files, but records cannot. So an index that is replaced is always
+moved aside, never deleted.
+"""
 
 import os
 import shutil
@@ -34,8 +38,10 @@ from dynafs.storage.recovery import forget_places, last_segment, rebuild
 
 
 def is_index_behind(path: Path, index: ReadOnlyIndex) -> bool:
-    """Return whether a data directory's index lacks confirmed writes. RocksDB opens a truncated log or manifest without
-    an error. Raises StoreError."""
+    """Return whether a data directory's index lacks confirmed writes. Raises StoreError.
+
+    This needs a check of its own, because RocksDB opens a truncated log or manifest without an error.
+    """
     confirmed = confirmed_position(path, index.path)
     return confirmed is not None and not has_reached(index, confirmed)
 
@@ -53,6 +59,7 @@ def restore_index(directory: DataDirectory) -> bool:
             raise _beyond_repair(directory, index.damage)
         try:
             for family in FAMILIES:
+                # Reading every row verifies the checksums.
                 deque(index.scan(family, b""), maxlen=0)
         except StoreError as error:
             raise _beyond_repair(directory, error.message) from error
@@ -94,7 +101,12 @@ def rebuild_index(directory: DataDirectory, settings: StorageSettings) -> int:
 
 
 def _forget_chunks(index: RocksIndex, last_number: int = 0) -> None:
-    """Prepare an index for segments that it does not describe. last_number: see `forget_places`."""
+    """Remove the places of all chunks from an index that does not describe the present segments.
+
+    No chunk is lost, because the caller then rebuilds the places from the segments.
+
+    last_number: the highest segment number known from outside this index.
+    """
     # Its records may need chunks that are no longer there.
     batch = index.batch()
     batch.put("node", RECOUNT_FACT.encode(), b"1")
@@ -103,8 +115,10 @@ def _forget_chunks(index: RocksIndex, last_number: int = 0) -> None:
 
 
 def _reserve_segments(directory: DataDirectory) -> int:
-    """Keep the highest segment number beyond the end of this index, and return it. Releases up to 0.5.0 have noted it
-    nowhere else."""
+    """Save the highest segment number in the position file before the index is replaced, and return it.
+
+    Releases up to 0.5.0 have noted it only in the index.
+    """
     number = 0
     with suppress(StoreError, OSError), closing(ReadOnlyIndex(directory.index_path.absolute())) as index:
         number = last_segment(index)
@@ -130,8 +144,12 @@ def set_index_aside(directory: DataDirectory) -> Path | None:
 def restore_checkpoint(
     directory: DataDirectory, checkpoint: Checkpoint, settings: StorageSettings, *, is_alone: bool
 ) -> Path | None:
-    """Replace the index by a checkpoint, with the chunks that the segments have now. Return the folder of the old
-    index, if there was one. Safe to repeat after an interruption. is_alone: the ring has no other member."""
+    """Replace the index by a checkpoint, and index the chunks that the segments have now.
+
+    Return the folder in which the old index is kept, if there was one. It is safe to repeat after an interruption.
+
+    is_alone: the ring has no other member.
+    """
     with ExitStack() as stack:
         draft = draft_copy(checkpoint.path / "index", directory.index_home, stack)
         with closing(RocksIndex(draft, settings.cache_size_bytes, settings.write_buffer_size_bytes)) as index:

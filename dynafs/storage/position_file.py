@@ -1,4 +1,6 @@
-"""The position file: the last confirmed position of the index, stored outside of it.
+"""Keeps the last confirmed position of the index in a file outside it, to detect an index that has lost writes.
+
+A position names a commit by its run (one opening of the store) and its number in that run (`progress`).
 
 The file is overwritten in place after each commit and synced only at intervals. So it is exact after a killed process,
 and a lower bound after a power cut: a torn log tail, which was never confirmed, raises no alarm. It also contains its
@@ -42,10 +44,17 @@ _STX_BTIME = slice(80, 92)
 
 
 class PositionFile:
-    """An open position file. noted: its position at the start. doubt: set if it is a copy."""
+    """An open position file.
+
+    noted: the position that it had when it was opened, if any.
+    doubt: set if the file, and so the data directory, is a copy.
+    """
 
     def __init__(self, path: Path, index: Path, *, is_read_only: bool = False) -> None:
-        """index: not yet opened for writing, which replaces its manifest."""
+        """Open or create the file, and read it.
+
+        index: RocksDB's directory. It must not have been opened for writing yet, which replaces its manifest.
+        """
         self._index = index
         self.noted: Position | None = None
         self.doubt: Doubt | None = None
@@ -54,12 +63,14 @@ class PositionFile:
         self._synced: tuple[Position | None, int, int] | None = None
         self._fd = -1
         self._file_id = b""
+        flags = os.O_RDONLY if is_read_only else os.O_CREAT | os.O_RDWR
         with suppress(OSError):
-            self._fd = os.open(path, (os.O_RDONLY if is_read_only else os.O_CREAT | os.O_RDWR) | os.O_CLOEXEC, 0o600)
+            self._fd = os.open(path, flags | os.O_CLOEXEC, 0o600)
             self._file_id = _file_id(self._fd)
             self._load()
 
     def _load(self) -> None:
+        """Set `noted` and `doubt` from the file."""
         if (data := self._read(_LAYOUT.size, 0)) is None:
             return
         run, commits, file_id, was_closed = _LAYOUT.unpack(data)
@@ -73,14 +84,17 @@ class PositionFile:
             self.doubt = Doubt.COLD_COPY if was_closed else Doubt.LIVE_COPY
 
     def _is_manifest_truncated(self, last_run: bytes) -> bool:
+        """Return whether RocksDB's manifest is shorter than it was at the last sync of this run."""
         data = self._read(_MANIFEST_LAYOUT.size, _MANIFEST_OFFSET)
-        now = manifest_position(self._index)
-        if data is None or now is None:
+        current = manifest_position(self._index)
+        if data is None or current is None:
             return False
         run, number, size_bytes = _MANIFEST_LAYOUT.unpack(data)
-        return bool(run == last_run and now[0] == number and now[1] < size_bytes)
+        current_number, current_bytes = current
+        return bool(run == last_run and current_number == number and current_bytes < size_bytes)
 
     def _read(self, size_bytes: int, offset: int) -> bytes | None:
+        """Return the entry at an offset, None if it is missing or its checksum is wrong."""
         data = os.pread(self._fd, size_bytes + _CRC_SIZE_BYTES, offset)
         return data[:size_bytes] if data[size_bytes:] == _crc(data[:size_bytes]) else None
 
@@ -107,10 +121,11 @@ class PositionFile:
             self.sync()
 
     def reserve_segments(self, number: int) -> int:
-        """Durably raise the highest segment number to this one, and return it."""
+        """Durably note that segment numbers up to this one are used, and return the highest ever noted."""
         with suppress(OSError):
             data = self._read(_SEGMENT_LAYOUT.size, _SEGMENT_OFFSET)
-            if (noted := int(_SEGMENT_LAYOUT.unpack(data)[0]) if data else 0) >= number:
+            noted = int(_SEGMENT_LAYOUT.unpack(data)[0]) if data else 0
+            if noted >= number:
                 return noted
             self._write(_SEGMENT_LAYOUT.pack(number), _SEGMENT_OFFSET)
             os.fdatasync(self._fd)
@@ -128,6 +143,7 @@ class PositionFile:
             self._synced = None if manifest is None else (written, *manifest)
 
     def _is_synced(self) -> bool:
+        """Return whether the position and the manifest are unchanged since the last sync."""
         if self._synced is not None:
             written, number, size_bytes = self._synced
             # Reading CURRENT could wake the disk. The manifest is open, so its inode stays in memory.

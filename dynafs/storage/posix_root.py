@@ -1,4 +1,8 @@
-"""The real data directory under an open store: whether it is still in place, and what is set aside in it."""
+"""Gives an open store access to its data directory as a whole, by implementing `DiskRoot` on a real file system.
+
+It stores what must survive a damaged index, such as the position of the last confirmed commit (`position_file`). It
+also notices if the directory is removed, replaced or unmounted, and sets copies of the data aside for the operator.
+"""
 
 import errno
 import os
@@ -32,7 +36,10 @@ class PosixRoot:
     """The DiskRoot of a data directory whose index is open."""
 
     def __init__(self, directory: DataDirectory, position: PositionFile, checkpoint: Callable[[Path], None]) -> None:
-        """checkpoint: writes a copy of the index to a new directory. Raises StoreError."""
+        """Sync the directories, and remember their inodes for `is_in_place`. Raises StoreError.
+
+        checkpoint: writes a copy of the index to a new directory.
+        """
         self._directory = directory
         self._checkpoint = checkpoint
         self._file = position
@@ -110,12 +117,18 @@ class PosixRoot:
         note_if_revoked(self._directory.path, key, record)
 
     def release_index(self, *, is_damaged: bool) -> None:
-        """Delete the files that `hold_index` has linked, or set them aside if they are damaged."""
+        """Delete the hard links that `hold_index` made before the index was opened, or set them aside.
+
+        is_damaged: the index lacks confirmed writes. The links are deleted only if the caller found none missing.
+        """
         release_index(self._directory.index_home, self.noted if is_damaged else None)
 
     def set_aside(self, *, is_former: bool) -> str:
-        """Create a second data directory inside this one, from hard links where possible; return its path. Raises
-        StoreError."""
+        """Copy the data into a new folder of the data directory, by hard links where possible, and return its path.
+
+        is_former: name it as the data of a node that is no longer in the ring.
+        Raises StoreError, after removing the incomplete copy.
+        """
         directory = self._directory
         aside = None
         try:
@@ -136,6 +149,7 @@ class PosixRoot:
 
 
 def _link_all(files: Iterable[Path], target: Path) -> None:
+    """Hard-link files into a folder durably, or copy them where that fails."""
     target.mkdir(mode=0o700, exist_ok=True)
     for file in files:
         try:

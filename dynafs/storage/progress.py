@@ -1,5 +1,8 @@
 """Counts the commits of a store, so that a disk that has gone back in time can be recognized.
 
+A "run" lasts from the opening of a store to its close, and has a random id. A "position" is a run and a number of
+commits in it. A "doubt" is a reason to suspect that the disk lacks writes that it has confirmed.
+
 Each batch of records also writes the number of commits of the current run. The rows of earlier runs stay, so the index
 can tell whether any position is part of its history, however far it has moved on since a restore. Before a batch is
 confirmed, its position is also noted outside the index: RocksDB opens a damaged, truncated or missing log without an
@@ -18,7 +21,7 @@ log = get_logger()
 
 
 class DiskProgress:
-    """The Progress port of a store."""
+    """Implements the port `Progress`, which describes the public attributes."""
 
     def __init__(self, disk: Disk) -> None:
         self._disk = disk
@@ -55,7 +58,7 @@ class DiskProgress:
         self.position = position
 
     def clear_doubt(self) -> None:
-        """Let the next commit overwrite the evidence."""
+        """Drop the doubt, so that the next commit overwrites the noted position that was the evidence for it."""
         self.doubt = None
         self.has_changed = True
 
@@ -109,7 +112,8 @@ class DiskProgress:
 
 def has_reached(index: Index, position: Position) -> bool:
     """Return whether an index contains all commits up to a position. Raises StoreError."""
-    return decode_stored("position", int, index.get("node", run_key(position.run)) or b"0") >= position.commits
+    stored = index.get("node", run_key(position.run)) or b"0"
+    return decode_stored("position", int, stored) >= position.commits
 
 
 def run_key(run: str) -> bytes:

@@ -1,4 +1,7 @@
-"""Rows that requests have read or written last: the next step of a request needs them again, without the index."""
+"""Caches the index rows that were read or written last, because the next step of a request often needs them again.
+
+The cache is valid only until the index is reopened after a failure, which changes `Index.opening`.
+"""
 
 from collections.abc import Iterable
 
@@ -17,6 +20,7 @@ class RecentRows:
         self._index = index
         self._opening = index.opening
         self._rows: dict[bytes, bytes] = {}
+        #: the key of the only row above ROW_SIZE_BYTES_MAX
         self._large_key = b""
 
     def get(self, key: bytes) -> bytes | None:
@@ -24,7 +28,7 @@ class RecentRows:
         return self._rows.get(key) if self._opening == self._index.opening else None
 
     def keep(self, key: bytes, data: bytes) -> None:
-        """Keep a row, instead of the oldest one if there are too many."""
+        """Cache a row, and evict the oldest one if there are too many."""
         if self._opening != self._index.opening:
             self._rows = {}
             self._opening = self._index.opening

@@ -1,4 +1,7 @@
-"""Recovery: indexes segment entries that a crash kept out of the index, or rebuilds the whole chunk index.
+"""Indexes the segment entries that a crash kept out of the index, or rebuilds the whole chunk index.
+
+A segment is an append-only file of entries, each with a header, a record's key and a chunk. For each segment, the index
+stores its "indexed end", the offset up to which it knows the entries, in the column family `node`.
 
 An entry is valid if its header's checksum and its chunk's hash match. After an invalid one, the scan continues at the
 next valid header, so damage only affects the entries that it covers.
@@ -69,14 +72,15 @@ def indexed_end(index: Index, segment: int) -> int:
 
 
 def indexed_ends(index: Index) -> dict[int, int]:
-    """Return the same for all segments that the index knows."""
+    """Return {segment: its indexed end} for all segments that the index knows."""
     rows = takewhile(lambda row: row[0].startswith(_INDEXED), index.scan("node", _INDEXED))
     return {int(key[len(_INDEXED) :]): decode_stored("end of a segment", int, end) for key, end in rows}
 
 
 def last_segment(index: Index) -> int:
     """Return the highest segment number that the index has ever known. Raises StoreError."""
-    return max([decode_stored("last segment", int, index.get("node", LAST_SEGMENT_KEY) or b"0"), *indexed_ends(index)])
+    noted = decode_stored("last segment", int, index.get("node", LAST_SEGMENT_KEY) or b"0")
+    return max([noted, *indexed_ends(index)])
 
 
 def recover(index: Index, segments: SegmentMedium) -> int:
@@ -86,22 +90,26 @@ def recover(index: Index, segments: SegmentMedium) -> int:
         start = indexed_end(index, number)
         end = segments.size_bytes(number)
         if start < end:
-            found = _index_entries(index, number, unindexed_entries(index, segments, number), end)
-            if found:
-                log.info("store.recovered", segment=number, entries=found, from_bytes=start, to_bytes=end)
-            added += found
+            count = _index_entries(index, number, unindexed_entries(index, segments, number), end)
+            if count:
+                log.info("store.recovered", segment=number, entries=count, from_bytes=start, to_bytes=end)
+            added += count
     return added
 
 
 def unindexed_entries(index: Index, segments: SegmentMedium, number: int) -> Iterator[FoundEntry]:
-    """Return the valid entries of a segment after its indexed end. If that is not the end of an entry, the file was
-    incomplete or another one when it was indexed: then return all."""
+    """Return the valid entries of a segment after its indexed end.
+
+    If no entry ends at that offset, the file was incomplete or a different one when it was indexed. All its entries are
+    returned then.
+    """
     file = _synced(segments, number)
     start = indexed_end(index, number)
     return scan_segment(file, number, start if _is_between_entries(file, number, start) else 0)
 
 
 def _is_between_entries(file: SegmentFile, number: int, offset: int) -> bool:
+    """Return whether the chain of headers from the start of the file leads exactly to an offset."""
     # A header at the offset itself proves nothing: objects may contain segment files.
     reached = 0
     while reached < offset and (entry := unverified_entry_at(file, number, reached)) is not None:
@@ -110,8 +118,12 @@ def _is_between_entries(file: SegmentFile, number: int, offset: int) -> bool:
 
 
 def forget_places(index: Index, last_number: int = 0) -> None:
-    """Remove all that an old index says about segments, whose chunks have moved since, but for the numbers that are
-    used. last_number: the highest one known from elsewhere."""
+    """Remove all that an outdated index says about segments, except which of their numbers are used.
+
+    Records, references and the files themselves stay. The caller must `rebuild` the places of the chunks afterwards.
+
+    last_number: the highest segment number known from outside this index.
+    """
     batch = index.batch()
     batch.put("node", LAST_SEGMENT_KEY, b"%d" % max(last_segment(index), last_number))
     index.apply(batch)
@@ -137,8 +149,11 @@ def forget_places(index: Index, last_number: int = 0) -> None:
 
 
 def _synced(segments: SegmentMedium, number: int) -> SegmentFile:
-    """Open a segment whose last entries may be in the page cache only, and make them durable: the next put of an
-    indexed chunk is confirmed without another copy. Raises StoreError."""
+    """Open a segment and sync it. Raises StoreError.
+
+    Its last entries may be in the page cache only. They must be durable before they are indexed, because the next put
+    of an indexed chunk is confirmed without another copy.
+    """
     try:
         file = segments.open(number)
         file.sync()
@@ -159,12 +174,19 @@ def rebuild(index: Index, segments: SegmentMedium) -> int:
 
 
 def _is_known(index: Index, segments: SegmentMedium, number: int) -> bool:
+    """Return whether a segment's indexed end fits its file, which suggests that this file was the one indexed."""
     with closing(_synced(segments, number)) as file:
         return _is_between_entries(file, number, indexed_end(index, number))
 
 
 def _index_entries(index: Index, number: int, entries: Iterator[FoundEntry], end: int, known_end: int = 0) -> int:
-    """known_end: the offset up to which the index has seen these entries before."""
+    """Durably index entries of a segment, and return their number.
+
+    Each gets a reference that is queued for garbage collection, which finds out whether it is still in use.
+
+    end: the segment's new indexed end.
+    known_end: the offset up to which the index has seen these entries before.
+    """
     batch = index.batch()
     trees = TreeWrites(index)
     count = 0
@@ -203,7 +225,7 @@ def has_commits(index: Index) -> bool:
 
 
 def _was_released(index: Index, row: bytes) -> bool:
-    """Of a reference that this index has had: return whether a delete has released it, or collection has dropped it."""
+    """Return whether a reference that this index once had was released by a delete, or dropped by collection."""
     reference = reference_in(row, index.get("references", row))
     return reference is None or reference.has_ended
 
@@ -224,6 +246,7 @@ def scan_segment(file: SegmentFile, number: int, start: int) -> Iterator[FoundEn
 
 
 def _entry_at(file: SegmentFile, number: int, offset: int) -> FoundEntry | None:
+    """Return the entry at an offset with its block checksums, None unless header and body are intact."""
     entry = unverified_entry_at(file, number, offset)
     if entry is None or (body := read_chunk_at(file, entry.header.chunk_id, entry.place)) is None:
         return None
@@ -269,21 +292,25 @@ def _next_magic(file: SegmentFile, offset: int) -> int | None:
 
 
 def _read(file: SegmentFile, size_bytes: int, offset: int) -> bytes:
-    """Return `size_bytes` from an offset, fewer at the end of the file. Bad sectors are read as zeros, so that a scan
-    goes on behind them."""
+    """Return `size_bytes` from an offset, fewer at the end of the file.
+
+    Bad sectors are read as zeros, so that a scan continues behind them.
+    """
     data = bytearray(size_bytes)
     view = memoryview(data)
     filled = 0
     while filled < size_bytes:
-        got = _read_once(file, view[filled:], offset + filled)
-        if got is None:
+        read_bytes = _read_once(file, view[filled:], offset + filled)
+        if read_bytes is None:
             # The error may be transient, or belong to a later page.
-            page = view[filled:][: PAGE_SIZE_BYTES - (offset + filled) % PAGE_SIZE_BYTES]
-            got = _read_once(file, page, offset + filled)
-            got = len(page) if got is None else got
-        if not got:
+            rest_of_page_bytes = PAGE_SIZE_BYTES - (offset + filled) % PAGE_SIZE_BYTES
+            page = view[filled : filled + rest_of_page_bytes]
+            read_bytes = _read_once(file, page, offset + filled)
+            if read_bytes is None:
+                read_bytes = len(page)
+        if not read_bytes:
             break
-        filled += got
+        filled += read_bytes
     return bytes(view[:filled])
 
 

@@ -1,4 +1,4 @@
-"""The file `revoked-keys`: the tombstones of access keys, outside the index.
+"""Keeps a copy of each revocation (the tombstone of an access key) outside the index, in the file `revoked-keys`.
 
 Problem: if every node starts with an old index, or without its logs, no replica knows that a key was revoked since.
 
@@ -45,7 +45,10 @@ async def reconcile_revocations(store: Store, data_dir: Path) -> None:
 
 
 async def _revoke_again(store: Store, data_dir: Path) -> None:
-    """Remove the revoked keys that an index with lost writes still has."""
+    """Remove the revoked keys that an index with lost writes still has.
+
+    A key is removed only if a tombstone from the file wins the ordinary merge with its stored record.
+    """
     for key, tombstone in _revocations(data_dir):
         stored = stored_record(store.latest_record(key))
         merged = stored.merge(tombstone).resolved()
@@ -58,7 +61,11 @@ async def _note_earlier_revocations(store: Store, data_dir: Path) -> None:
     noted = {(key, tombstone.stamps) for key, tombstone in _revocations(data_dir)}
     after = ACCESS_KEYS
     with suppress(StoreError):
-        while after.startswith(ACCESS_KEYS) and (rows := (await store.scan_records(after, PAGE_ROWS)).rows):
+        while after.startswith(ACCESS_KEYS):
+            page = await store.scan_records(after, PAGE_ROWS)
+            rows = page.rows
+            if not rows:
+                break
             for key, record in rows:
                 if key.startswith(ACCESS_KEYS) and (key, stored_record(record).stamps) not in noted:
                     note_if_revoked(data_dir, key, record)
@@ -66,6 +73,7 @@ async def _note_earlier_revocations(store: Store, data_dir: Path) -> None:
 
 
 def _revocations(data_dir: Path) -> Iterator[tuple[bytes, Record]]:
+    """Yield (record key, tombstone) for each intact line of the file."""
     with suppress(OSError):
         for line in (data_dir / REVOCATIONS_FILE).read_bytes().splitlines():
             with suppress(*DAMAGE):

@@ -27,8 +27,10 @@ class _Load(NamedTuple):
 
 
 class RowLoader:
-    """A queue of rows and its thread. The reader threads would not do: they may all be waiting for the segments, on a
-    slower disk."""
+    """A queue of rows to load, and the thread that loads them.
+
+    It does not use the store's reader threads, which may all be waiting for segments on a slower disk.
+    """
 
     def __init__(self, index: Index, worker: Worker, activity: DiskActivity) -> None:
         self._index = index
@@ -41,25 +43,28 @@ class RowLoader:
         worker.start(self._run)
 
     def load(self, rows: Iterable[Row]) -> "asyncio.Future[None] | None":
-        """Return a future that resolves when the rows are cached, None if they are already. It fails with StoreFailed
-        if too many rows are waiting. Errors of the index are left to the read that follows."""
+        """Return a future that resolves when the rows are cached, or None if there is nothing to wait for.
+
+        It fails with StoreFailed if too many rows are waiting. Errors of the index are left to the read that follows.
+        """
         try:
-            cold = [row for row in rows if not self._index.is_cached(*row)]
+            uncached = [row for row in rows if not self._index.is_cached(*row)]
         except StoreError:
             return None
-        if not cold or self._is_closed:
+        if not uncached or self._is_closed:
             return None
         future: asyncio.Future[None] = self._loop.create_future()
         if self._waiting_rows >= WAITING_ROWS_MAX:
             future.set_exception(StoreFailed(f"the index is too slow: {self._waiting_rows} rows wait for its disk"))
             return future
-        self._waiting_rows += len(cold)
+        self._waiting_rows += len(uncached)
         with self._worker.lock:
-            self._queue.append(_Load(cold, future))
+            self._queue.append(_Load(uncached, future))
             self._worker.wake()
         return future
 
     def _run(self) -> None:
+        """Load the queued rows in the loader's thread, with one call per column family, until it is closed."""
         while loads := self._take():
             keys_of: dict[str, list[bytes]] = {}
             for load in loads:

@@ -1,4 +1,7 @@
-"""What each segment holds, so that compaction need not scan the chunk index to find its work.
+"""Counts the live chunks of each segment file in memory, so that compaction need not scan the index to find its work.
+
+A chunk is "live" in a segment if the index points to it there. All other entries are dead space. The chunk lane is the
+group commit queue through which all changes of chunks go.
 
 Rule: the live chunks of each segment are counted once after the index was opened, page by page between two commits.
 Each commit then adds its changes to the chunks that the count has passed. Only the thread of the chunk lane changes
@@ -30,8 +33,12 @@ SAMPLED_KEYS = 128
 
 
 class Live(NamedTuple):
-    """The live chunks of a segment. stored_bytes: of their bodies. uncompressed_bytes: the part of that in plain
-    chunks. saved_bytes: by the compression of the others."""
+    """The totals of a segment's live chunks.
+
+    stored_bytes: the size of their bodies on the disk.
+    uncompressed_bytes: the part of that in chunks that are not compressed.
+    saved_bytes: what the compression of the others saves.
+    """
 
     chunks: int = 0
     stored_bytes: int = 0
@@ -52,14 +59,17 @@ class SegmentLedger:
         self._start_over()
 
     def _start_over(self) -> None:
+        """Discard all counts."""
         self._is_counted = False
         #: a reopened index may have lost or regained rows
         self._opening = self._index.opening
         self._live: dict[int, Live] = {}
+        #: the chunks up to this id are counted
         self._after = b""
         self._saved_bytes = 0
         self._forms = ChunkForms()
         self._chunks = 0
+        #: the estimated mean size of an entry's key
         self._key_bytes = 0.0
         #: {segment whose headers were read: mean size of header and key}
         self._overheads: dict[int, float] = {}
@@ -76,7 +86,7 @@ class SegmentLedger:
 
     @property
     def forms(self) -> ChunkForms | None:
-        """The sizes of fragments and codable chunks, None until they are counted."""
+        """The sizes of erasure-coded fragments and of chunks that could be coded, None until they are counted."""
         return self._forms if self.is_complete else None
 
     def count(self, limit: int) -> None:
@@ -93,12 +103,12 @@ class SegmentLedger:
         if len(page) < limit and self._chunks:
             with suppress(StoreError):
                 sample = scan_references(self._index, b"", SAMPLED_KEYS)
-                self._key_bytes = sum(len(one.key) for one in sample) / max(len(sample), 1)
+                self._key_bytes = sum(len(reference.key) for reference in sample) / max(len(sample), 1)
         self._is_counted = len(page) < limit
         self._publish()
 
     def apply(self, changes: Iterable[PlaceChange]) -> None:
-        """Follow a batch that the index has applied."""
+        """Update the counts for a batch that the index has applied, except for chunks that `count` has yet to reach."""
         for chunk_id, before, after in changes:
             if self._is_counted or chunk_id <= self._after:
                 if after is not None:
@@ -108,14 +118,14 @@ class SegmentLedger:
         self._publish()
 
     def note_keys(self, sizes_bytes: Sequence[int]) -> None:
-        """Let the mean size of keys follow entries that were appended and applied."""
+        """Update the mean size of keys with those of entries that were just appended and applied."""
         if count := len(sizes_bytes):
             self._key_bytes += (sum(sizes_bytes) - count * self._key_bytes) / max(self._chunks, count)
 
     def note_entries(self, segment: int, live: LiveChunks) -> None:
         """Take the size of a segment's keys from its headers. Any thread may call it."""
         if live.chunks:
-            overhead_bytes = live.size_bytes - sum(one.stored_bytes for one in live.chunks)
+            overhead_bytes = live.size_bytes - sum(chunk.stored_bytes for chunk in live.chunks)
             self._overheads[segment] = overhead_bytes / len(live.chunks)
 
     def dead_bytes(self, segment: int, size_bytes: int, live: Live) -> int:
@@ -130,6 +140,7 @@ class SegmentLedger:
             metrics.fragment_bytes.set(self._forms.fragment_bytes)
 
     def _add_form(self, chunk_id: bytes, place: ChunkPlace, sign: int) -> None:
+        """Add a chunk to the totals of `forms`, or subtract it, if erasure coding concerns it."""
         forms = self._forms
         plain_bytes = place.chunk_size_bytes
         stored_bytes = forms.stored_bytes + sign * place.size_bytes
@@ -139,6 +150,7 @@ class SegmentLedger:
             self._forms = ChunkForms(forms.fragment_bytes, forms.codable_bytes + sign * plain_bytes, stored_bytes)
 
     def _add(self, chunk_id: bytes, place: ChunkPlace, sign: int) -> None:
+        """Add a chunk to the counts (sign 1), or subtract it (sign -1)."""
         self._add_form(chunk_id, place, sign)
         chunks, stored_bytes, uncompressed_bytes, saved_bytes = self._live.get(place.segment, NOTHING)
         size_bytes = sign * place.size_bytes

@@ -1,4 +1,7 @@
-"""What jobs read in segments: where live chunks are, whether they are intact, and copies to move. All of it blocks."""
+"""Reads segment files for compaction and scrubbing: finds live chunks, verifies them, and prepares copies to move.
+
+A chunk is "live" in a segment if the index points to it there. All functions block, and none changes anything.
+"""
 
 from collections.abc import Sequence
 from contextlib import closing
@@ -6,9 +9,7 @@ from contextlib import closing
 from dynafs.errors import StoreError
 from dynafs.ports import LiveChunks, StoredChunk
 from dynafs.storage.chunk_batch import Move
-from dynafs.storage.chunk_checksums import (
-    sums_to_store,
-)
+from dynafs.storage.chunk_checksums import sums_to_store
 from dynafs.storage.disk import ChunkPlace, Index, SegmentMedium
 from dynafs.storage.index.scans import stored_chunk
 from dynafs.storage.os_errors import translate
@@ -22,8 +23,10 @@ Damaged = list[tuple[bytes, ChunkPlace]]
 
 
 def follow_headers(index: Index, medium: SegmentMedium, segment: int) -> LiveChunks | None:
-    """Return the entries of a closed segment that the index refers to. None if a damaged header or a torn end may hide
-    some. Raises StoreError."""
+    """Walk through a closed segment from header to header, and return its live chunks.
+
+    Return None if a damaged header or a torn end may hide some. Raises StoreError.
+    """
     chunks = []
     size_bytes = 0
     offset = 0
@@ -44,9 +47,13 @@ def follow_headers(index: Index, medium: SegmentMedium, segment: int) -> LiveChu
 
 
 def locate(index: Index, chunk_ids: Sequence[bytes]) -> list[StoredChunk | None]:
-    """Return where each chunk is. Raises StoreError."""
+    """Return where each chunk is, None for one that is not stored here. Raises StoreError."""
     index.load("chunks", chunk_ids)
-    return [stored_chunk(one, place) if (place := index.chunk(one)) else None for one in chunk_ids]
+    located: list[StoredChunk | None] = []
+    for chunk_id in chunk_ids:
+        place = index.chunk(chunk_id)
+        located.append(None if place is None else stored_chunk(chunk_id, place))
+    return located
 
 
 def is_intact_at(files: SegmentFiles, chunk: StoredChunk) -> bool:
@@ -62,7 +69,11 @@ def is_intact_at(files: SegmentFiles, chunk: StoredChunk) -> bool:
 def prepare_moves(
     index: Index, files: SegmentFiles, segment: int, chunk_ids: Sequence[bytes], *, is_compressing: bool
 ) -> tuple[list[Move], Damaged]:
-    """Read and verify those of the chunks that are still in a segment. Raises StoreError."""
+    """Read those of the chunks that are still in a segment. Return (moves of intact ones, damaged ones).
+
+    is_compressing: compress the plain chunks where that pays.
+    Raises StoreError.
+    """
     moves = []
     damaged = []
     index.load("chunks", chunk_ids)
@@ -84,6 +95,7 @@ def prepare_moves(
 
 
 def _proven_frame(body: bytearray) -> bytes | None:
+    """Return the compressed body, or None if that saves too little or does not decompress to the original."""
     # All owners compress the same chunk with the same code, so a fault in it would destroy every copy.
     frame = compress(body)
     return frame if frame is not None and decompress(frame, len(body)) == body else None

@@ -1,4 +1,4 @@
-"""Estimates of what compression would save in a segment, from a few windows of its bytes.
+"""Estimates what compression would save in a segment file, by compressing a few short ranges ("windows") of it.
 
 Each part of a segment is sampled once. The estimate is kept in the index, where it is only advice: a lost one is taken
 again, and one that is wrong costs a rewrite or some savings.
@@ -12,6 +12,7 @@ from dynafs.storage.disk import Batch, ChunkPlace, Index
 from dynafs.storage.segments import SegmentFiles
 from dynafs.wire.compression import compress, sample_windows
 
+#: Prefix of the index rows with samples; the segment's number follows.
 SAMPLED = b"sampled:"
 #: One window for so many bytes, within these limits: a full segment costs half a MiB of reads.
 BYTES_PER_WINDOW = 256 << 10
@@ -27,10 +28,11 @@ class Sample(NamedTuple):
 
 
 def extend_sample(files: SegmentFiles, segment: int, known: Sample, end: int) -> Sample:
-    """Sample what a segment has gained up to an offset. Blocks, and raises StoreFailed."""
+    """Sample a segment from `known.end` to `end`, and return the combined estimate. Blocks; raises StoreFailed."""
     size_bytes = end - known.end
     count = min(max(size_bytes // BYTES_PER_WINDOW, WINDOWS_MIN), WINDOWS_MAX)
-    saved_bytes = sampled_bytes = 0
+    saved_bytes = 0
+    sampled_bytes = 0
     for offset, window_bytes in sample_windows(size_bytes, count):
         window = files.read_uncompressed(ChunkPlace(segment, known.end + offset, window_bytes))
         sampled_bytes += window_bytes

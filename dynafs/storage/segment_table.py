@@ -1,4 +1,9 @@
-"""The segments of one node as jobs use them: what they hold, and moving chunks out of them."""
+"""Lets background jobs inspect a node's segments, move chunks out of them, and free their space.
+
+A segment is an append-only file of chunks. A chunk is "live" in it if the index points to it there; the rest is dead
+space. Compaction lists a segment's live chunks, moves them, and then removes the file. The ledger (`segment_ledger`)
+counts live chunks independently, as a cross-check. The lane is the group commit queue for chunks, with its own thread.
+"""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -38,7 +43,7 @@ LISTINGS_MAX = 3
 
 
 class SegmentTable:
-    """The port Segments. Its writes go through the chunk lane."""
+    """Implements the port `Segments`. Its writes go through the chunk lane."""
 
     def __init__(
         self,
@@ -50,7 +55,11 @@ class SegmentTable:
         *,
         is_compressing: bool,
     ) -> None:
-        """submit: queues a write in the lane. quarantine: reports a damaged copy, and returns the error to raise."""
+        """Create the table in the running event loop.
+
+        submit: queues a write in the lane.
+        quarantine: reports a damaged copy, and returns the error to raise.
+        """
         self._disk = disk
         self._index = disk.index
         self._files = files
@@ -61,7 +70,7 @@ class SegmentTable:
         self._loop = asyncio.get_running_loop()
         self._ledger = SegmentLedger(disk.index)
         self.quarantine = QuarantineCounts(disk.index)
-        #: the part of it that the status reports
+        #: the quarantined chunks that the status reports: those whose damage no operator has accepted
         self.damage = QuarantineCounts(disk.index, counts_accepted=False)
         #: the segments that have gained live chunks since those were last listed
         self._returned: set[int] = set()
@@ -70,8 +79,9 @@ class SegmentTable:
         self._samples = stored_samples(disk.index)
         #: the opening of the index in which live chunks were last listed
         self._listed_in = disk.index.opening
-        #: runs while the node is not quiet; whether a chunk was put since it was started
+        #: runs while the node is not quiet
         self._timer: asyncio.TimerHandle | None = None
+        #: whether a chunk was put since the timer was started
         self._has_puts = False
         self._watcher: Callable[[], None] = lambda: None
         #: where the open segment ended when the watcher was last called
@@ -91,6 +101,7 @@ class SegmentTable:
         self._has_puts = True
 
     def _check_quiet(self) -> None:
+        """Release preallocated space if no chunk was put since the last check, and call the watcher if that is due."""
         writer = self._files.new
         is_quiet = not self._has_puts
         self._has_puts = False
@@ -107,7 +118,7 @@ class SegmentTable:
             self._watcher()
 
     def follow(self, changed: Sequence[PlaceChange], batch: ChunkBatch) -> None:
-        """Follow a batch that the index has applied. Called by the lane."""
+        """Update the ledger and the samples for a batch that the index has applied. Called by the lane."""
         self._ledger.apply(changed)
         self._ledger.note_keys([len(entry.key) for entry in batch.entries.values()])
         self._indexed = {writer.number: writer.offset for writer in (self._files.new, self._files.moved)}
@@ -118,7 +129,7 @@ class SegmentTable:
                 self._samples[segment] = sample
 
     def note_returned(self, segment: int, size_bytes: int) -> None:
-        """Take in a file that has returned and is indexed. Called by the lane."""
+        """Register a segment file that was put back and has been indexed. Called by the lane."""
         self._returned.add(segment)
         self._files.add(segment, size_bytes)
 
@@ -128,8 +139,11 @@ class SegmentTable:
             raise StoreFailed(f"segment {segment} has grown since its chunks were listed, and is kept")
 
     def assert_unused(self, write: FreeSegment) -> None:
-        """Compare a removal or truncation with the ledger, which is kept apart from the list that compaction has moved.
-        Called by the lane between two commits."""
+        """Assert that the ledger has no live chunks that a removal or truncation would destroy.
+
+        The ledger is independent of the list of chunks that compaction has moved. It has only totals, so for a
+        truncation it can only show that the live bytes fit into the rest. Called by the lane between two commits.
+        """
         number = write.number
         assert number not in self._files.open_numbers(), f"segment {number} is still being written"
         # The lane refuses a write from another opening, and a failed index may differ from the ledger.
@@ -170,27 +184,31 @@ class SegmentTable:
     def dead_segments(self) -> dict[int, tuple[int, int]] | None:
         """Return {segment with dead space: (its dead bytes, its size)}, None until the chunks are counted."""
         # Entries that are appended but not yet indexed would look dead.
-        sizes = self._files.sizes_bytes() | {one: self._indexed.get(one, 0) for one in self._files.open_numbers()}
+        sizes = self._files.sizes_bytes()
+        for number in self._files.open_numbers():
+            sizes[number] = self._indexed.get(number, 0)
         try:
             live = self._ledger.copy()
         except StoreFailed:
             return None
-        return {
-            number: (dead_bytes, size_bytes)
-            for number, size_bytes in sizes.items()
-            if (dead_bytes := self._ledger.dead_bytes(number, size_bytes, live.get(number, NOTHING)))
-        }
+        dead = {}
+        for number, size_bytes in sizes.items():
+            dead_bytes = self._ledger.dead_bytes(number, size_bytes, live.get(number, NOTHING))
+            if dead_bytes:
+                dead[number] = (dead_bytes, size_bytes)
+        return dead
 
     async def segment_usage(self) -> list[SegmentUsage]:
         """Return what each segment holds, the oldest first, once the chunks are counted. Raises StoreFailed."""
         files = self._files
         # During a commit, the entries that are appended but not yet indexed would look dead.
-        found = await self.between_commits(lambda: (files.sizes_bytes(), self._ledger.copy(), files.open_numbers()))
-        return await self._disk.read(self._usage, *found)
+        snapshot = await self.between_commits(lambda: (files.sizes_bytes(), self._ledger.copy(), files.open_numbers()))
+        return await self._disk.read(self._usage, *snapshot)
 
     def _usage(self, sizes: dict[int, int], live: dict[int, Live], growing: set[int]) -> list[SegmentUsage]:
-        assert all(min(one.chunks, one.stored_bytes) >= 0 for one in live.values()), "the ledger has lost count"
-        busy = 0 if self._timer is None else self._files.new.number
+        """Build the usage of each segment from a snapshot of the file sizes, the ledger and the open segments."""
+        assert all(min(total.chunks, total.stored_bytes) >= 0 for total in live.values()), "the ledger has lost count"
+        busy_number = 0 if self._timer is None else self._files.new.number
         return [
             SegmentUsage(
                 number,
@@ -198,7 +216,7 @@ class SegmentTable:
                 *live.get(number, NOTHING),
                 *self._sample_of(number, size_bytes),
                 is_open=number in growing,
-                is_busy=number in growing and number == busy,
+                is_busy=number in growing and number == busy_number,
                 dead_bytes=self._ledger.dead_bytes(number, size_bytes, live.get(number, NOTHING)),
             )
             for number, size_bytes in sorted(sizes.items())
@@ -225,12 +243,12 @@ class SegmentTable:
         self._returned.discard(segment)
         for _ in range(LISTINGS_MAX):
             expected = self._ledger.live_in(segment)
-            found = await self._disk.read(follow_headers, self._index, self._disk.segments, segment)
-            if found is None or expected is None:
+            listed = await self._disk.read(follow_headers, self._index, self._disk.segments, segment)
+            if listed is None or expected is None:
                 return None
-            if len(found.chunks) == expected.chunks and self._ledger.is_complete:
-                self._ledger.note_entries(segment, found)
-                return found
+            if len(listed.chunks) == expected.chunks and self._ledger.is_complete:
+                self._ledger.note_entries(segment, listed)
+                return listed
         return None
 
     def segment_sizes(self) -> dict[int, int]:
@@ -246,9 +264,13 @@ class SegmentTable:
         return await self._disk.read(locate, self._index, chunk_ids)
 
     async def check_chunks(self, chunks: Sequence[StoredChunk]) -> list[bytes]:
-        """Read chunks where they were listed, one after the other and without the index. Return the ids of those that
-        are not intact there: they are damaged, moved or removed."""
-        return await self._disk.read(lambda: [one.chunk_id for one in chunks if not is_intact_at(self._files, one)])
+        """Read chunks where they were listed, and return the ids of those that are not intact there.
+
+        They are read one after the other and without the index, so such a chunk may be damaged, moved or removed.
+        """
+        return await self._disk.read(
+            lambda: [chunk.chunk_id for chunk in chunks if not is_intact_at(self._files, chunk)]
+        )
 
     async def is_segment_shared(self, segment: int) -> bool:
         """Return whether a segment's file has a second name, so that removing it frees nothing. Raises StoreError."""
@@ -259,11 +281,13 @@ class SegmentTable:
         return self._submit(CloseSegment(b"", self._loop.create_future(), segment))
 
     async def move_chunks(self, chunk_ids: Sequence[bytes], segment: int) -> None:
-        """Copy chunks out of a segment with one sync, verified, and compressed if that is on. Raises StoreError, and
-        ChunkCorrupt once the intact ones are moved."""
+        """Verify chunks and copy them out of a segment with one sync, compressed if compression is on.
+
+        Raises StoreError. If some are damaged, it moves the intact ones and then raises ChunkCorrupt.
+        """
         prepare = partial(prepare_moves, is_compressing=self.is_compressing)
         moves, damaged = await self._disk.read(prepare, self._index, self._files, segment, chunk_ids)
-        errors = [self._quarantine(*one) for one in damaged]
+        errors = [self._quarantine(chunk_id, place) for chunk_id, place in damaged]
         if compressed := [move.body for move in moves if move.plain_size_bytes]:
             # Earlier versions would skip these entries, and then remove them as dead space.
             needed = FRAME_TABLES_FORMAT if any(map(has_table, compressed)) else COMPRESSED_CHUNKS_FORMAT
@@ -274,11 +298,15 @@ class SegmentTable:
             raise errors[0]
 
     def truncate_segment(self, segment: int, end: int) -> asyncio.Future[None]:
-        """Free a closed segment from an offset on, after the chunks there have been moved."""
+        """Free a closed segment from an offset on. For that part, the conditions of `remove_segment` apply."""
         return self._submit(TruncateSegment(b"", self._loop.create_future(), segment, self._listed_in, end))
 
     def remove_segment(self, segment: int) -> asyncio.Future[None]:
-        """Remove a closed segment after all its chunks have been moved."""
+        """Remove a closed segment.
+
+        The caller must have called `live_chunks`, moved every live chunk, and checked `pinned_segments`. The lane
+        refuses if the index was reopened or the file has grown since that listing, or if the ledger disagrees.
+        """
         return self._submit(RemoveSegment(b"", self._loop.create_future(), segment, self._listed_in))
 
     def close(self) -> None:

@@ -1,4 +1,7 @@
-"""Appends entries to one segment after another. Only the thread of the chunk lane calls it."""
+"""Appends chunks to a segment file, and starts the next file when that is full or has failed.
+
+Each chunk is written as an "entry": a header and a body. Only the thread that commits chunks may use a writer.
+"""
 
 from collections.abc import Callable
 from contextlib import suppress
@@ -16,7 +19,11 @@ Entries = list[tuple[bytes, Body]]
 
 
 class SegmentWriter:
-    """An open segment and its successors. number, offset: the latest segment, and where its next entry begins."""
+    """Writes one segment at a time.
+
+    number: the number of the latest segment.
+    offset: where its next entry begins.
+    """
 
     def __init__(
         self,
@@ -26,14 +33,21 @@ class SegmentWriter:
         on_closed: Callable[[int], None],
         preallocated_size_bytes: int = 0,
     ) -> None:
-        """on_closed: called with each number that this writer is done with, whether or not its file exists."""
+        """Create the writer. Its first append creates a file.
+
+        next_number: returns an unused segment number.
+        on_closed: called with each number that this writer is done with, whether or not its file exists.
+        preallocated_size_bytes: how much space to allocate ahead of the writes.
+        """
         self._medium = medium
         self._size_bytes_max = size_bytes_max
         self._next_number = next_number
         self._on_closed = on_closed
         self._preallocated_size_bytes = preallocated_size_bytes
         self._file: SegmentFile | None = None
-        self.number = self.offset = self._entries = 0
+        self.number = 0
+        self.offset = 0
+        self._entries = 0
         #: end of the preallocated space in the current segment
         self._preallocated = 0
         #: whether the disk has granted that space
@@ -57,14 +71,16 @@ class SegmentWriter:
         return max(self._preallocated - self.offset, 0) if self._is_granted else 0
 
     def append(self, entries: Entries, more: Callable[[], Entries] | None = None) -> list[ChunkPlace]:
-        """Append (header, body) entries and return the places of the bodies. Durable only after `sync`.
+        """Append (header, body) entries and return the places of the bodies. They are durable only after `sync`.
 
-        more: asked after each write for entries that have arrived meanwhile. After a failure, none of the entries
-        count, and the next append starts a new segment.
+        After a failure, none of the entries count, and the next append starts a new segment.
+
+        more: called after each write; returns the entries that have arrived meanwhile.
         """
         file = self._writable()
         places: list[ChunkPlace] = []
-        self._appended = end = self.offset
+        self._appended = self.offset
+        end = self.offset
         try:
             while entries:
                 start = end
@@ -83,7 +99,7 @@ class SegmentWriter:
             raise
         self.offset = end
         self._entries += len(places)
-        self._is_large |= any(one.size_bytes >= EVICTED_SIZE_BYTES_MIN for one in places)
+        self._is_large |= any(place.size_bytes >= EVICTED_SIZE_BYTES_MIN for place in places)
         return places
 
     def sync(self) -> None:
@@ -141,7 +157,10 @@ class SegmentWriter:
                 return self._file
             self.on_changed()
         self.close()
-        self.offset = self._entries = self._preallocated = self._synced = 0
+        self.offset = 0
+        self._entries = 0
+        self._preallocated = 0
+        self._synced = 0
         self.number = self._next_number()
         self._is_large = False
         try:
@@ -162,7 +181,10 @@ class SegmentWriter:
                 self._is_granted = file.preallocate(start, self._preallocated - start)
 
     def _abandon(self) -> None:
-        """Close the segment after a failure. Remove it if it is empty, or each retry would leave a file behind."""
+        """Close the segment after a failure. Remove it if it is empty, or each retry would leave a file behind.
+
+        Only bytes after `offset` are discarded. They belong to the failed append, which was never indexed or confirmed.
+        """
         self.close()
         if not self.offset:
             with suppress(OSError):
@@ -171,6 +193,7 @@ class SegmentWriter:
 
 
 def _write_all(file: SegmentFile, buffers: list[Body], offset: int) -> None:
+    """Write buffers one after the other at an offset, continuing after partial writes."""
     views = [memoryview(buffer).cast("B") for buffer in buffers if len(buffer)]
     while views:
         written = file.write(views, offset)

@@ -25,7 +25,10 @@ _CRC_SIZE_BYTES = 4
 
 
 class DiskSorter:
-    """The port Sorter."""
+    """Implements the port `Sorter` for rows of equal length. Add all rows first, then take them in order.
+
+    run_rows: how many rows may be in memory before they are written to the file as one sorted run.
+    """
 
     def __init__(self, disk: Disk, marks: Watermarks, run_rows: int) -> None:
         self._disk = disk
@@ -41,7 +44,7 @@ class DiskSorter:
         self._is_closed = False
 
     async def add(self, rows: Iterable[bytes]) -> list[bytes]:
-        """Add rows. If the disk refuses some of these or earlier ones, return them, ascending."""
+        """Add rows. If a run cannot be written, return its rows in ascending order; the sorter forgets those."""
         self._rows += rows
         if len(self._rows) >= PIECE_ROWS:
             self._pieces.append(sorted(self._rows))
@@ -59,17 +62,20 @@ class DiskSorter:
         return []
 
     def _take_pieces(self) -> list[list[bytes]]:
+        """Remove all rows from memory, and return them as sorted lists."""
         pieces = [*self._pieces, sorted(self._rows)]
         self._pieces = []
         self._rows = []
         return pieces
 
     def _write(self, pieces: list[list[bytes]]) -> None:
+        """Merge sorted lists into one run, and append it to the temporary file. Blocks."""
         run = list(heapq.merge(*pieces))
         blocks = (b"".join(run[first : first + BLOCK_ROWS]) for first in range(0, len(run), BLOCK_ROWS))
         data = b"".join(_crc(block) + block for block in blocks)
         with self._using_file():
-            file = self._file = self._file or self._disk.temporary_file()
+            file = self._file or self._disk.temporary_file()
+            self._file = file
             start = file.seek(0, SEEK_END)
             if file.write(data) != len(data):
                 raise StoreFull("the disk has no space to sort a list of chunks")
@@ -84,6 +90,7 @@ class DiskSorter:
         return await self._disk.read(self._take, self._merged, limit)
 
     def _take(self, merged: Iterator[bytes], limit: int) -> list[bytes]:
+        """Read the next rows in a reader thread, and close the file after the last one."""
         with self._using_file():
             rows = [] if self._is_closed else list(islice(merged, limit))
             # Freeing a large file takes too long for the event loop.
@@ -92,6 +99,7 @@ class DiskSorter:
 
     @contextmanager
     def _using_file(self) -> Iterator[None]:
+        """Lock the file and translate its errors. Close it afterwards if the sorter was closed meanwhile."""
         try:
             with self._lock:
                 yield
@@ -118,6 +126,7 @@ def _crc(block: bytes) -> bytes:
 
 
 def _read_run(file: RawIOBase | BytesIO, start: int, end: int, row_bytes: int) -> Iterator[bytes]:
+    """Yield the rows of the run between two offsets. Raises StoreFailed if a checksum is wrong."""
     block_bytes = _CRC_SIZE_BYTES + BLOCK_ROWS * row_bytes
     for offset in range(start, end, block_bytes):
         file.seek(offset)

@@ -1,4 +1,9 @@
-"""LocalStore implements the Store port with segments and an index."""
+"""Opens a node's store, and presents its parts as one object that implements the port `Store`.
+
+Records are kept in the index, a key-value database (`record_table`), and chunks in append-only segment files
+(`chunk_table`). Most methods are those of the parts, bound directly. The `load_*` methods bring index rows into the
+cache, so that the synchronous reads that follow do not block the event loop.
+"""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -165,8 +170,10 @@ class LocalStore:
         self.remove_segment = segments.remove_segment
 
     def load_chunks(self, chunk_ids: Sequence[bytes], upload_id: bytes = b"") -> asyncio.Future[None] | None:
-        """Return a future after which the states of chunks, and an upload's references to them, can be read without the
-        disk; None if they can now."""
+        """Start loading the index rows of chunks. Return a future, or None if all are cached.
+
+        upload_id: also load this upload's references to them.
+        """
         rows = [("chunks", chunk_id) for chunk_id in chunk_ids]
         if upload_id:
             rows += [("references", chunk_id + upload_id) for chunk_id in chunk_ids]
@@ -222,7 +229,10 @@ class LocalStore:
         return self._index.state
 
     def dead_index_bytes(self, share_min: float = 0.0) -> int:
-        """See the port."""
+        """Return an upper estimate of the size of deleted and overwritten records in the index.
+
+        share_min: count only the key ranges of which at least this fraction is dead.
+        """
         return min(self.records.dead.dead_bytes(share_min), self._index.size_bytes())
 
     def replaced_record_bytes(self) -> int:
@@ -230,8 +240,10 @@ class LocalStore:
         return self.records.dead.replaced_bytes
 
     def watch_dead(self, callback: Callable[[], None]) -> None:
-        """See the port."""
-        self.records.dead.on_dead = self.chunks.on_dead = self.marks.on_filled = callback
+        """Call a function when chunks or records have left dead space, and when the disk reaches a watermark."""
+        self.records.dead.on_dead = callback
+        self.chunks.on_dead = callback
+        self.marks.on_filled = callback
 
     async def read_index(self, read: Callable[..., T], *arguments: object) -> T:
         """Call a function with the index and these arguments, on a reading thread."""
@@ -244,8 +256,12 @@ class LocalStore:
     async def scan_leaves(
         self, kind: str, leaves: Sequence[int], after: bytes, limit: int
     ) -> list[tuple[bytes, bytes]]:
-        """Return entries of these leaves, ascending: (key, digest) for records, (chunk id, empty) for chunks. Entries
-        of the first leaf start after `after`."""
+        """Return up to `limit` entries of these Merkle tree leaves, ascending.
+
+        An entry is (key, digest) for a record, and (chunk id, empty) for a chunk.
+
+        after: the key or id after which the entries of the first leaf start.
+        """
         return await self._disk.read(leaves_page, self._index, kind, leaves, after, limit)
 
     def load_digests(self, keys: Sequence[bytes]) -> asyncio.Future[None] | None:
@@ -254,11 +270,11 @@ class LocalStore:
 
     def load_uploads(self, upload_ids: Sequence[bytes]) -> asyncio.Future[None] | None:
         """Like `load_record`, for `row_of_upload`."""
-        return self._loader.load(("node", upload_entry(one)) for one in upload_ids)
+        return self._loader.load(("node", upload_entry(upload_id)) for upload_id in upload_ids)
 
     def load_hints(self, hints: Sequence[Hint]) -> asyncio.Future[None] | None:
         """Like `load_record`, for `stored_hint`."""
-        return self._loader.load(("hints", hint_row(one)) for one in hints)
+        return self._loader.load(("hints", hint_row(hint)) for hint in hints)
 
     def listed_digest(self, key: bytes) -> bytes:
         """Return the digest that the record tree has for a key, empty if it has none."""

@@ -36,9 +36,14 @@ class Watermarks:
         self._disk = disk
         self._marks = {"soft": settings.soft_mark, "hard": settings.hard_mark, "reserve": settings.reserve_mark}
         self._loop = asyncio.get_running_loop()
-        self._asked_s = self._refused_s = float("-inf")
-        self._total_bytes = self._free_bytes = 1
+        #: when the file system was last asked for its free space
+        self._asked_s = float("-inf")
+        #: when it last had no room for chunks
+        self._refused_s = float("-inf")
+        self._total_bytes = 1
+        self._free_bytes = 1
         self._level = ""
+        #: the used fraction of a separate index device
         self._index_used = 0.0
         #: the level cannot have changed while more than this is free
         self._enough_bytes = float("inf")
@@ -54,8 +59,11 @@ class Watermarks:
         self._free_bytes -= size_bytes
 
     def note_refusal(self) -> None:
-        """Note that the file system had no room for chunks. They are removed again, which can leave a small disk below
-        its marks."""
+        """Note that the file system had no room for chunks.
+
+        The level may not show this: the partly written chunks are removed, which can leave a small disk below its
+        marks.
+        """
         self._refused_s = self._loop.time()
 
     @property
@@ -71,11 +79,13 @@ class Watermarks:
         return "reserve" if self._disk.is_exhausted else self._level
 
     def _room_bytes(self) -> tuple[int, int]:
+        """Return the (total, free) bytes of the data disk."""
         total_bytes, free_bytes = self._disk.room_bytes()
         # Preallocated space is free for chunks, but must not hide that nothing is left for the index.
         return total_bytes, free_bytes + min(self.preallocated_bytes(), free_bytes)
 
     def _measure(self) -> None:
+        """Recompute the level and report a change. Ask the file system only if its last answer is too old."""
         now_s = self._loop.time()
         if now_s - self._asked_s > FREE_SPACE_VALID_S:
             self._asked_s = now_s
@@ -107,18 +117,24 @@ class Watermarks:
             # The estimate knows nothing of what compaction has just freed, and would soon pass a mark.
             self._free_bytes = free_bytes
             _, index_free_bytes = self._disk.index_room_bytes() or (None, None)
-            soft, hard = (max(free_bytes - int(total_bytes * (1 - self._marks[one])), 0) for one in ("soft", "hard"))
             level = self.level
         except OSError:
             return None
-        soft = 0 if level else soft
-        hard = 0 if level in ("hard", "reserve") else hard
-        if self._disk.obstacle() is not None:
-            soft = hard = 0
-        return DiskSpace(total_bytes, free_bytes, hard, self._disk.file_system(), index_free_bytes, soft)
+        below_soft_bytes = max(free_bytes - int(total_bytes * (1 - self._marks["soft"])), 0)
+        below_hard_bytes = max(free_bytes - int(total_bytes * (1 - self._marks["hard"])), 0)
+        is_unwritable = self._disk.obstacle() is not None
+        if is_unwritable or level:
+            below_soft_bytes = 0
+        if is_unwritable or level in ("hard", "reserve"):
+            below_hard_bytes = 0
+        file_system = self._disk.file_system()
+        return DiskSpace(total_bytes, free_bytes, below_hard_bytes, file_system, index_free_bytes, below_soft_bytes)
 
     def check(self, *, is_for_others: bool = False) -> None:
-        """Raise StoreFull if there is no room for new contents, or with is_for_others, for hints."""
+        """Raise StoreFull if there is no room for new contents.
+
+        is_for_others: they would be held for another node, as a hint, which the soft mark already forbids.
+        """
         level = self.level
         if level in ("hard", "reserve") or (level and is_for_others):
             disk = "index device" if self._index_used >= self._marks[level] else "disk"
