@@ -1,4 +1,7 @@
-"""Counts of the files and bytes of each bucket, updated by the batches that write their records.
+"""Counts the files and bytes of each bucket, in the same batches that write their records.
+
+`live` and `node` are column families of the index. `live` has a listing row (a summary) for each record with a file. A
+counter is a name under which files are counted, usually a bucket's.
 
 Problem: a bucket's size must be available at once, while a listing reads every row. And it must be the size that
 clients see, although every file has several copies, and a node also stores copies for others and for earlier rings.
@@ -39,6 +42,7 @@ from dynafs.wire.records import file_sizes, promoted_sizes
 log = get_logger()
 
 assert LEAF_COUNT // BRANCH_LEAVES == COUNTED_SLICES
+#: Slices of the hash space that share one row of counts.
 ROW_SLICES = 16
 ALL_SLICES = b"\1" * COUNTED_SLICES
 #: Class k has the files of up to 2^k bytes, as far as the index can hold their contents.
@@ -47,6 +51,7 @@ SIZE_CLASSES = 17
 CACHED_ROWS_MAX = 4096
 
 _PREFIX = b"count:"
+#: Where the size classes and the seal are in a row of counts.
 _CLASSES_AT = 2 * ROW_SLICES
 _SEAL_AT = 2 * ROW_SLICES + SIZE_CLASSES
 _SMALL_BYTES_MAX = 1 << (SIZE_CLASSES - 1)
@@ -63,7 +68,11 @@ class CountWrites:
     """The changes of the counts in one batch of writes."""
 
     def __init__(self, index: Index | None, known: dict[bytes, list[int]]) -> None:
-        """known: {row of counts: counts}, cached from the index. Changed here. index: None to count from zero."""
+        """Start a batch without changes.
+
+        index: where to read the current counts, None to count from zero.
+        known: {key of a row: its counts}, cached from the index. It is updated in place.
+        """
         self._index = index
         self._known = known
         #: {key: its listing row}, as of this batch
@@ -71,24 +80,34 @@ class CountWrites:
         self._changed: set[bytes] = set()
 
     def set_listing_row(self, key: bytes, place: bytes, row: bytes, *, had_record: bool) -> None:
-        """Count a file whose row in `live` changes; empty if it is removed. place: hash of the key. had_record: there
-        may be a row."""
+        """Update the counts for a record whose listing row changes.
+
+        place: the hash of the key.
+        row: the new listing row, empty if it is removed.
+        had_record: whether a record is replaced, so that there may be an old row to subtract.
+        """
         before = self._rows.get(key)
         if before is None and had_record and self._index is not None:
             before = self._index.get("live", key)
         self._rows[key] = row
-        removed = _counted(key, before) if before else ()
-        added = _counted(key, row) if row else ()
-        if removed != added:
-            number, position = divmod(leaf_of(place) // BRANCH_LEAVES, ROW_SLICES)
-            for sign, counted in ((-1, removed), (1, added)):
-                for counter, sizes in counted:
-                    self._add(b"%s%s\0%c" % (_PREFIX, counter, number), position, sizes, sign)
+        removed = _counters_of_row(key, before) if before else ()
+        added = _counters_of_row(key, row) if row else ()
+        if removed == added:
+            return
+        slice_number = leaf_of(place) // BRANCH_LEAVES
+        row_number, position = divmod(slice_number, ROW_SLICES)
+        for sign, counters in ((-1, removed), (1, added)):
+            for counter, sizes in counters:
+                row_key = b"%s%s\0%c" % (_PREFIX, counter, row_number)
+                self._add(row_key, position, sizes, sign)
 
     def _add(self, row_key: bytes, position: int, sizes: Sequence[int], sign: int) -> None:
+        """Add a file with versions of these sizes to the slice at `position` in a row; subtract it if `sign` is -1."""
         counts = self._known.get(row_key)
         if counts is None:
-            counts = self._known[row_key] = _decoded(None if self._index is None else self._index.get("node", row_key))
+            stored = None if self._index is None else self._index.get("node", row_key)
+            counts = _decode_counts(stored)
+            self._known[row_key] = counts
         self._changed.add(row_key)
         counts[position] += sign
         counts[_SEAL_AT] += sign
@@ -96,7 +115,8 @@ class CountWrites:
             counts[ROW_SLICES + position] += sign * size_bytes
             counts[_SEAL_AT] += sign * size_bytes
             if size_bytes <= _SMALL_BYTES_MAX:
-                counts[_CLASSES_AT + (size_bytes - 1).bit_length()] += sign * size_bytes
+                size_class = (size_bytes - 1).bit_length()
+                counts[_CLASSES_AT + size_class] += sign * size_bytes
 
     def write_to(self, batch: Batch) -> None:
         """Add the changed counts to the batch that writes the records."""
@@ -109,16 +129,21 @@ class CountWrites:
 
 
 def count_files(index: Index, buckets: Sequence[str], slices: bytes) -> list[Usage]:
-    """Return the usage of these buckets in some slices of the hash space. slices: COUNTED_SLICES bytes, 0 for those to
-    leave out."""
-    return [_count(index, bucket, slices) for bucket in buckets]
+    """Return the usage of these buckets in some slices of the hash space.
+
+    slices: a mask with one byte for each of the COUNTED_SLICES slices, 0 for those to leave out.
+    """
+    return [_bucket_usage(index, bucket, slices) for bucket in buckets]
 
 
-def _count(index: Index, bucket: str, slices: bytes) -> Usage:
-    heads, rows = (_start_of(name) for name in (bucket, rows_bucket(bucket)))
-    files = size_bytes = 0
-    for key, value in chain(_rows_from(index, heads), _rows_from(index, rows)):
-        counts = _decoded(value)
+def _bucket_usage(index: Index, bucket: str, slices: bytes) -> Usage:
+    """Add up a bucket's current and noncurrent versions in the selected slices."""
+    current = _scan_counts(index, _key_prefix(bucket))
+    noncurrent = _scan_counts(index, _key_prefix(rows_bucket(bucket)))
+    files = 0
+    size_bytes = 0
+    for key, value in chain(current, noncurrent):
+        counts = _decode_counts(value)
         first = key[-1] * ROW_SLICES
         selected = slices[first : first + ROW_SLICES]
         files += sum(compress(counts, selected))
@@ -127,41 +152,50 @@ def _count(index: Index, bucket: str, slices: bytes) -> Usage:
 
 
 def sum_counters(index: Index, prefix: str, slices: bytes) -> dict[str, int]:
-    """Return {counter: bytes} of those whose names begin like this. slices: as in `count_files`."""
-    found = Counter[str]()
-    for key, value in _rows_from(index, _PREFIX + prefix.encode()):
+    """Return {counter: bytes} for the counters whose name has this prefix and whose total is positive.
+
+    slices: a mask, as in `count_files`.
+    """
+    totals = Counter[str]()
+    for key, value in _scan_counts(index, _PREFIX + prefix.encode()):
         first = key[-1] * ROW_SLICES
-        found[_counter_of(key)] += sum(compress(_decoded(value)[ROW_SLICES:], slices[first : first + ROW_SLICES]))
-    return dict(+found)
+        selected = slices[first : first + ROW_SLICES]
+        slice_bytes = _decode_counts(value)[ROW_SLICES:]
+        totals[_counter_of(key)] += sum(compress(slice_bytes, selected))
+    return {counter: total for counter, total in totals.items() if total > 0}
 
 
 def small_bytes(index: Index, size_bytes_max: int) -> int:
     """Return the size of clients' files and parts up to a size, which is rounded down to a power of two."""
     classes = slice(_CLASSES_AT, _CLASSES_AT + min(size_bytes_max.bit_length(), SIZE_CLASSES))
     total = 0
-    for key, value in _rows_from(index, _PREFIX):
-        if (counter := _counter_of(key)) not in SYSTEM_BUCKETS and not counter.startswith(PROMOTED_PREFIX):
-            total += sum(_decoded(value)[classes])
+    for key, value in _scan_counts(index, _PREFIX):
+        counter = _counter_of(key)
+        if counter not in SYSTEM_BUCKETS and not counter.startswith(PROMOTED_PREFIX):
+            total += sum(_decode_counts(value)[classes])
     return max(total, 0)
 
 
 def build_counts(index: Index, *, is_forced: bool = False) -> None:
-    """Count all rows of `live`, unless the counts are up to date. is_forced: in any case."""
+    """Rebuild the counts unless they are up to date. The old ones can be deleted, because all follow from `live`.
+
+    is_forced: rebuild them in any case.
+    """
     if index.get("node", _STATE_KEY) == _STATE and not is_forced:
         # Only reports need this, so it must not keep a node on a full or damaged disk from starting.
         with suppress(StoreError):
             _recount_unsealed(index)
         return
     # Clear the state first, so that an interrupted build starts over at the next start.
-    old = chain([_STATE_KEY], (key for key, _ in _rows_from(index, _PREFIX)))
-    while page := list(islice(old, _BUILD_ROWS)):
+    old_keys = chain([_STATE_KEY], (key for key, _ in _scan_counts(index, _PREFIX)))
+    while page := list(islice(old_keys, _BUILD_ROWS)):
         batch = index.batch()
         for key in page:
             batch.delete("node", key)
         index.apply(batch)
-    for _, rows in groupby(index.scan_in_bulk("live", b""), key=lambda row: row[0].partition(b"\0")[0]):
+    for _, bucket_rows in groupby(index.scan_in_bulk("live", b""), key=lambda row: row[0].partition(b"\0")[0]):
         batch = index.batch()
-        _count_into(batch, rows)
+        _count_into(batch, bucket_rows)
         index.apply(batch)
     batch = index.batch()
     batch.put("node", _STATE_KEY, _STATE)
@@ -170,40 +204,51 @@ def build_counts(index: Index, *, is_forced: bool = False) -> None:
 
 
 def _recount_unsealed(index: Index) -> None:
+    """Recount the buckets that an earlier release has changed, as a seal that does not match shows."""
     unsealed = set()
-    for key, value in _rows_from(index, _PREFIX):
-        counts = _decoded(value)
+    for key, value in _scan_counts(index, _PREFIX):
+        counts = _decode_counts(value)
         if counts[_SEAL_AT] != sum(counts[:_CLASSES_AT]):
             unsealed.add(_counter_of(key).removeprefix(ROWS_PREFIX))
     if unsealed:
         log.info("store.recounting", buckets=len(unsealed))
     for bucket in sorted(unsealed):
-        names = (bucket, rows_bucket(bucket))
-        batch = index.batch()
-        derived = _PREFIX + PARTS_PREFIX.encode() if bucket == UPLOADS_BUCKET else _start_of(PROMOTED_PREFIX + bucket)
-        for start in (*map(_start_of, names), derived):
-            for key, _ in _rows_from(index, start):
-                batch.delete("node", key)
-        for name in names:
-            _count_into(batch, _listing_rows(index, f"{name}\0".encode()))
-        index.apply(batch)
+        _recount_bucket(index, bucket)
+
+
+def _recount_bucket(index: Index, bucket: str) -> None:
+    """Replace all counts that follow from a bucket's listing rows, in one atomic batch."""
+    names = (bucket, rows_bucket(bucket))
+    batch = index.batch()
+    prefixes = [_key_prefix(name) for name in names]
+    if bucket == UPLOADS_BUCKET:
+        prefixes.append(_PREFIX + PARTS_PREFIX.encode())
+    else:
+        prefixes.append(_key_prefix(PROMOTED_PREFIX + bucket))
+    for prefix in prefixes:
+        for key, _ in _scan_counts(index, prefix):
+            batch.delete("node", key)
+    for name in names:
+        _count_into(batch, _listing_rows(index, f"{name}\0".encode()))
+    index.apply(batch)
 
 
 def _count_into(batch: Batch, rows: Iterator[tuple[bytes, bytes]]) -> None:
     """Add the counts of all listing rows of one bucket to a batch."""
-    found: dict[bytes, list[int]] = {}
+    counts_by_row: dict[bytes, list[int]] = {}
     while page := list(islice(rows, _BUILD_ROWS)):
-        writes = CountWrites(None, found)
+        writes = CountWrites(None, counts_by_row)
         for key, row in page:
             writes.set_listing_row(key, file_hash(key), row, had_record=False)
-    for row_key, counts in found.items():
+    for row_key, counts in counts_by_row.items():
         _put(batch, row_key, counts)
 
 
-def _counted(key: bytes, row: bytes) -> tuple[tuple[bytes, list[int]], ...]:
+def _counters_of_row(key: bytes, row: bytes) -> tuple[tuple[bytes, list[int]], ...]:
     """Return the counters that a listing row belongs to, each with the sizes of its files."""
     bucket, _, path = key.partition(b"\0")
-    if not (sizes := file_sizes(row)):
+    sizes = file_sizes(row)
+    if not sizes:
         promoted = promoted_sizes(row)
         return ((PROMOTED_PREFIX.encode() + bucket, promoted),) if promoted else ()
     if bucket == _UPLOADS and (upload_id := upload_of_part(path.decode(errors="replace"))):
@@ -215,11 +260,11 @@ def _listing_rows(index: Index, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
     return takewhile(lambda row: row[0].startswith(prefix), index.scan_in_bulk("live", prefix))
 
 
-def _rows_from(index: Index, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
+def _scan_counts(index: Index, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
     return takewhile(lambda row: row[0].startswith(prefix), index.scan("node", prefix))
 
 
-def _start_of(counter: str) -> bytes:
+def _key_prefix(counter: str) -> bytes:
     return _PREFIX + counter.encode() + b"\0"
 
 
@@ -227,7 +272,8 @@ def _counter_of(row_key: bytes) -> str:
     return row_key[len(_PREFIX) : -2].decode(errors="replace")
 
 
-def _decoded(value: bytes | None) -> list[int]:
+def _decode_counts(value: bytes | None) -> list[int]:
+    """Decode a row of counts. A missing row, or the shorter one of an earlier release, is filled up with zeros."""
     counts = [] if value is None else decode_stored("count of objects", _decoder.decode, value)
     return counts + [0] * (_SEAL_AT + 1 - len(counts))
 

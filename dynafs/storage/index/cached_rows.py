@@ -1,4 +1,7 @@
-"""Rows of the index that one commit lane changes with nearly every batch, cached between two batches."""
+"""Caches the index rows that nearly every batch of writes updates, such as Merkle checksums and usage counts.
+
+This saves the committing thread from reading and decoding them again for each batch.
+"""
 
 from typing import Generic, TypeVar
 
@@ -8,11 +11,14 @@ V = TypeVar("V")
 
 
 class CachedRows(Generic[V]):
-    """Decoded rows of one kind. A running batch takes them out, so that a failed write or a reopened index leaves no
-    wrong ones."""
+    """Decoded rows of one kind, for use by a single thread.
+
+    A batch takes all rows out and puts them back only on success, so a failed write leaves no wrong ones behind.
+
+    rows_max: if a batch puts back more rows than this, all are dropped.
+    """
 
     def __init__(self, index: Index, rows_max: int) -> None:
-        """rows_max: with more rows, the cache starts over."""
         self._index = index
         self._opening = index.opening
         self._rows_max = rows_max
@@ -20,7 +26,7 @@ class CachedRows(Generic[V]):
         self._rows: dict[bytes, V] = {}
 
     def take(self) -> dict[bytes, V]:
-        """Take out the cached rows for a new batch."""
+        """Take out the cached rows for a new batch. There are none after a reopening, which may have lost writes."""
         rows = self._rows if self._opening == self._index.opening else {}
         self._rows = {}
         self._opening = self._index.opening

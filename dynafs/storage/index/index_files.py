@@ -1,4 +1,8 @@
-"""The files of a closed index. CURRENT names the manifest, which lists the tables (*.sst); *.log has newer writes."""
+"""Inspects the files in the directory of the index, a RocksDB database, without opening the database.
+
+The file CURRENT names the manifest in use (MANIFEST-*). The manifest lists the tables (*.sst), which hold the rows.
+Newer writes are only in the write-ahead logs (*.log).
+"""
 
 import os
 from contextlib import suppress
@@ -19,17 +23,17 @@ def data_files(index: Path) -> list[Path]:
 
 def manifests(index: Path) -> list[Path]:
     """Return all manifests, the newest first. Raises OSError."""
-    return sorted(files_in(index, "MANIFEST-"), key=lambda one: (len(one.name), one.name), reverse=True)
+    return sorted(files_in(index, "MANIFEST-"), key=lambda path: (len(path.name), path.name), reverse=True)
 
 
 def current_manifest(index: Path) -> Path | None:
     """Return the manifest that CURRENT names, None if either is missing or CURRENT is damaged. Raises OSError."""
     try:
-        named = (index / CURRENT_FILE).read_bytes()
+        contents = (index / CURRENT_FILE).read_bytes()
     except OSError as error:
         raise_if_obstacle(error)
         return None
-    return next((one for one in manifests(index) if named == current_naming(one)), None)
+    return next((manifest for manifest in manifests(index) if contents == current_naming(manifest)), None)
 
 
 def is_older(index: Path, copy: Path) -> bool:
@@ -37,13 +41,16 @@ def is_older(index: Path, copy: Path) -> bool:
 
     A manifest only grows, until one with a higher number replaces it.
     """
-    then = manifest_position(copy)
-    now = manifest_position(index)
-    return then is not None and now is not None and now < then
+    copy_position = manifest_position(copy)
+    index_position = manifest_position(index)
+    return copy_position is not None and index_position is not None and index_position < copy_position
 
 
 def manifest_position(index: Path, *, is_synced: bool = False) -> tuple[int, int] | None:
-    """Return the number and size of the current manifest, None if it is missing. is_synced: make that size durable."""
+    """Return the number and size of the current manifest, None if it is missing.
+
+    is_synced: sync the manifest, so that it has at least this size after a power cut.
+    """
     with suppress(OSError, ValueError):
         if (manifest := current_manifest(index)) is not None:
             size_bytes = manifest.stat().st_size

@@ -1,4 +1,4 @@
-"""Listing rows: a summary of every record that has a file, stored beside the records.
+"""Maintains the listing rows: a summary of every record that has a file, stored in the column family `live`.
 
 Problem: a delete leaves a tombstone for days, and small files are stored inside their records. Listings that read the
 records themselves become slow with old buckets and large records.
@@ -26,8 +26,12 @@ _BUILD_ROWS = 1000
 
 
 def add_listing_row(batch: Batch, key: bytes, data: bytes) -> bytes:
-    """Add the listing row of a record to the batch that writes the record; return the row, empty if there is none.
-    data: empty if the record is removed."""
+    """Add a record's listing row to the batch that writes the record, and return the row.
+
+    If the new record has no file, its listing row is removed, and the result is empty.
+
+    data: the encoded record, empty if it is removed.
+    """
     row = listing_row(data)
     _set_row(batch, key, row)
     return row
@@ -51,26 +55,43 @@ def _stored_row(data: bytes) -> bytes:
 
 
 def build_listing_rows(index: Index, *, is_forced: bool = False) -> None:
-    """Build `live` from the records, and the counts of its rows, unless it is up to date. is_forced: in any case."""
+    """Rebuild `live` and the usage counts from the records, unless `live` is up to date.
+
+    is_forced: rebuild them in any case.
+    """
     if index.get("node", _STATE_KEY) == _STATE and not is_forced:
         return
     # Clear the state first, so that an interrupted build starts over at the next start.
     batch = index.batch()
     batch.delete("node", _STATE_KEY)
     index.apply(batch)
-    for family in ("live", "records"):
-        rows = index.scan_in_bulk(family, b"")
-        while page := list(islice(rows, _BUILD_ROWS)):
-            batch = index.batch()
-            markers = MarkerWrites(index, batch)
-            for key, data in page:
-                row = _stored_row(data) if family == "records" else b""
-                _set_row(batch, key, row)
-                if family == "records":
-                    markers.set_record(key, data, has_file=bool(row), had_record=False)
-            index.apply(batch)
+    _remove_all_rows(index)
+    _add_all_rows(index)
     build_counts(index, is_forced=True)
     batch = index.batch()
     batch.put("node", _STATE_KEY, _STATE)
     index.apply(batch)
     index.sync()
+
+
+def _remove_all_rows(index: Index) -> None:
+    """Empty `live`. The caller has marked it as unbuilt, and all its rows can be derived from the records again."""
+    rows = index.scan_in_bulk("live", b"")
+    while page := list(islice(rows, _BUILD_ROWS)):
+        batch = index.batch()
+        for key, _ in page:
+            _set_row(batch, key, b"")
+        index.apply(batch)
+
+
+def _add_all_rows(index: Index) -> None:
+    """Write the listing row or the marker row of every record that needs one."""
+    records = index.scan_in_bulk("records", b"")
+    while page := list(islice(records, _BUILD_ROWS)):
+        batch = index.batch()
+        markers = MarkerWrites(index, batch)
+        for key, data in page:
+            row = _stored_row(data)
+            _set_row(batch, key, row)
+            markers.set_record(key, data, has_file=bool(row), had_record=False)
+        index.apply(batch)

@@ -17,10 +17,13 @@ from dynafs.storage.listing import files_in
 
 
 def copy_live(index: Path, target: Path, tables: Collection[str], log_lock: AbstractContextManager[object]) -> bool:
-    """Make a durable copy in a new directory, with hard links for tables. Return False and leave nothing if the
-    manifest has changed meanwhile, or the file system refuses.
+    """Make a durable copy of the index in the new directory `target`, with hard links for its tables (*.sst).
 
-    tables: names of some that are known to be complete. log_lock: keeps writers from the log.
+    Return False and leave nothing behind if the manifest has changed meanwhile, or the file system reports an error.
+    Only the unfinished copy is ever removed.
+
+    tables: the names of tables that are known to be complete. Any others are checked.
+    log_lock: blocks writes to the write-ahead log while it is copied.
     """
     draft = target.with_name(f"{target.name}.tmp")
     try:
@@ -30,7 +33,7 @@ def copy_live(index: Path, target: Path, tables: Collection[str], log_lock: Abst
         for table in files_in(index, suffix=".sst"):
             with suppress(FileNotFoundError):
                 if table.name in tables or is_complete(table):
-                    _link(table, draft / table.name)
+                    _link_or_copy(table, draft / table.name)
         copied = [index / CURRENT_FILE, *manifests(index), *files_in(index, "OPTIONS-")]
         for file in copied:
             shutil.copyfile(file, draft / file.name)
@@ -53,7 +56,7 @@ def copy_live(index: Path, target: Path, tables: Collection[str], log_lock: Abst
     return True
 
 
-def _link(table: Path, target: Path) -> None:
+def _link_or_copy(table: Path, target: Path) -> None:
     try:
         os.link(table, target)
     except PermissionError:

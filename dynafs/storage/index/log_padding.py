@@ -1,4 +1,6 @@
-"""Keeps zeros ahead of the end of RocksDB's log on a slow disk.
+"""Pads RocksDB's write-ahead log with zeros to speed up syncs on a slow disk, and checks such logs after a crash.
+
+In this module, a record is an entry of that log. It holds one batch of writes, or a part of one.
 
 Problem: the sync of a file that has grown also commits the file system's journal, which doubles its time on a hard
 disk. So does the first write into space from fallocate.
@@ -41,6 +43,7 @@ _HEADER = struct.Struct("<IHB")
 _FULL = 1
 _FIRST = 2
 _LAST = 4
+#: The header that `mark_gaps` writes at a gap, so that RocksDB stops there.
 _WRONG_CHECKSUM = _HEADER.pack(0, 0, _FULL)
 #: How a batch begins: the sequence number of its first change, and the number of changes.
 _BATCH = struct.Struct("<QI")
@@ -71,9 +74,11 @@ class LogPadding:
         self._slow_syncs = self._slow_syncs + 1 if duration_s >= SLOW_SYNC_S else 0
 
     def _pad(self) -> None:
+        """Append zeros to the newest log, unless its unchanged size shows that the last padding is not used up."""
         logs = (name for name in os.listdir(self._index) if name.endswith(".log"))  # noqa: PTH208  no Path per table
-        name = max(logs, key=lambda one: (len(one), one), default="")
-        if (name, (self._index / name).stat().st_size) != self._padded:
+        name = max(logs, key=lambda log_name: (len(log_name), log_name), default="")
+        size_bytes = (self._index / name).stat().st_size
+        if (name, size_bytes) != self._padded:
             fd = os.open(self._index / name, os.O_WRONLY | os.O_APPEND | os.O_CLOEXEC)
             with os.fdopen(fd, "ab", buffering=0) as log:
                 log.write(bytes(PADDING_BYTES))
@@ -85,6 +90,7 @@ class Ending(Enum):
 
     #: the end of the file, which may be within a record
     NOTHING = auto()
+    #: only padding
     ZEROS = auto()
     #: the start of a record, then only padding
     TORN = auto()
@@ -99,6 +105,9 @@ def mark_gaps(index: Path) -> None:
 
     RocksDB stops at damage, but would skip zeros, and so apply a batch without an earlier one. What follows the gap
     stays in the file, for a salvage. Padding that is shorter than a header would count as damage.
+
+    A log is truncated only after all bytes beyond its intact records were read and found to be zero. A header is
+    overwritten only if its length and type are zero, which is true of no intact record.
     """
     for path, (offset, ending) in find_endings(index).items():
         if ending is Ending.ZEROS:
@@ -112,39 +121,49 @@ def mark_gaps(index: Path) -> None:
 
 
 def find_endings(index: Path) -> dict[Path, tuple[int, Ending]]:
-    """Return for each log, the oldest first, the offset at which its intact records end and what follows. Raises
-    OSError.
+    """Return {log: (offset at which its intact records end, what follows)}, the oldest log first. Raises OSError.
 
     RocksDB compares the sequence numbers of two logs only after damage, and refuses to open if a table is newer than
     the damage. So a clean end counts as a gap only if the numbers prove that batches are missing.
     """
-    logs = sorted(files_in(index, suffix=".log"), key=lambda one: (len(one.name), one.name))
+    logs = sorted(files_in(index, suffix=".log"), key=lambda path: (len(path.name), path.name))
     endings = {log: _find_ending(log) for log in logs}
     if len(logs) < 2:
         return endings
-    spans = [(log, span) for log in logs if (span := _sequence_numbers(log, endings[log][0])) is not None]
-    for (log, span), (_, following) in pairwise(spans):
+    numbered_logs: list[tuple[Path, range]] = []
+    for log, (offset, _) in endings.items():
+        numbers = _sequence_numbers(log, offset)
+        if numbers is not None:
+            numbered_logs.append((log, numbers))
+    for (log, own_numbers), (_, next_numbers) in pairwise(numbered_logs):
         offset, ending = endings[log]
-        if span.stop < following.start and ending in (Ending.NOTHING, Ending.ZEROS):
+        are_batches_missing = own_numbers.stop < next_numbers.start
+        if are_batches_missing and ending in (Ending.NOTHING, Ending.ZEROS):
             room_bytes = -offset % BLOCK_BYTES
-            endings[log] = (offset + room_bytes if room_bytes < _HEADER.size else offset), Ending.GAP
+            if room_bytes < _HEADER.size:
+                # No header fits into the rest of this block, so the missing record began in the next one.
+                offset += room_bytes
+            endings[log] = (offset, Ending.GAP)
     return endings
 
 
 def _sequence_numbers(path: Path, end: int) -> range | None:
     """Return the sequence numbers of the whole batches before an offset, None if there is no batch."""
-    found = None
-    head = b""
-    for kind, start in _records(path, end):
-        head = start if kind in (_FULL, _FIRST) else (head + start)[: _BATCH.size]
-        if kind in (_FULL, _LAST) and len(head) == _BATCH.size:
-            first, count = _BATCH.unpack(head)
-            found = range(first if found is None else found.start, first + count)
-    return found
+    numbers = None
+    batch_header = b""
+    for kind, first_bytes in _records(path, end):
+        if kind in (_FULL, _FIRST):
+            batch_header = b""
+        # The header of a batch can itself be split across records.
+        batch_header = (batch_header + first_bytes)[: _BATCH.size]
+        if kind in (_FULL, _LAST) and len(batch_header) == _BATCH.size:
+            first, count = _BATCH.unpack(batch_header)
+            numbers = range(first if numbers is None else numbers.start, first + count)
+    return numbers
 
 
 def _records(path: Path, end: int) -> Iterator[tuple[int, bytes]]:
-    """Yield the type and the first bytes of each record. end: of the intact ones."""
+    """Yield the type and the first bytes of each record before the offset `end`, up to which the log is intact."""
     with path.open("rb") as log:
         while block := log.read(min(BLOCK_BYTES, end - log.tell())):
             offset = 0
@@ -156,6 +175,7 @@ def _records(path: Path, end: int) -> Iterator[tuple[int, bytes]]:
 
 
 def _find_ending(path: Path) -> tuple[int, Ending]:
+    """Return the offset at which the intact records of one log end, and what follows them."""
     with path.open("rb") as log:
         start = 0
         while block := log.read(BLOCK_BYTES):
@@ -168,31 +188,42 @@ def _find_ending(path: Path) -> tuple[int, Ending]:
 
 
 def _intact_bytes(block: bytes) -> int:
+    """Return the length of the complete records with correct checksums at the start of a block."""
     offset = 0
     while offset + _HEADER.size <= len(block):
         checksum, length, _ = _HEADER.unpack_from(block, offset)
         end = offset + _HEADER.size + length
         # The checksum covers the type and the data, and is stored rotated and offset.
         crc = crc32c(block[offset + _HEADER.size - 1 : end])
-        if end > len(block) or checksum != ((crc >> 15 | crc << 17) + _CRC_OFFSET) & 0xFFFFFFFF:
+        expected = ((crc >> 15 | crc << 17) + _CRC_OFFSET) & 0xFFFFFFFF
+        if end > len(block) or checksum != expected:
             break
         offset = end
     return offset
 
 
 def _classify(block: bytes, offset: int, rest: BinaryIO) -> Ending:
-    is_last = not any(later.strip(b"\0") for later in iter(partial(rest.read, BLOCK_BYTES), b""))
-    if is_last and not any(block[offset:]):
+    """Return what a log contains at `offset` in a block, where its intact records end.
+
+    rest: the log file, positioned after this block.
+    """
+    later_blocks = iter(partial(rest.read, BLOCK_BYTES), b"")
+    is_rest_zero = not any(later.strip(b"\0") for later in later_blocks)
+    if is_rest_zero and not any(block[offset:]):
         return Ending.ZEROS
     if offset + _HEADER.size > len(block):
         return Ending.NOTHING
     if block.startswith(_WRONG_CHECKSUM, offset):
         return Ending.GAP
-    end = offset + _HEADER.size + _HEADER.unpack_from(block, offset)[1]
+    _, length, _ = _HEADER.unpack_from(block, offset)
+    end = offset + _HEADER.size + length
     if len(block) < end <= BLOCK_BYTES:
+        # The file ends within the record.
         return Ending.NOTHING
-    for sector in range(offset - offset % SECTOR_BYTES, min(end, len(block)), SECTOR_BYTES):
-        lost = max(sector, offset)
-        if not any(block[lost : sector + SECTOR_BYTES]):
-            return Ending.TORN if is_last and not any(block[lost:]) else Ending.GAP
+    # A power cut explains the bad record only if one of its sectors was never written, and so still has zeros.
+    first_sector = offset - offset % SECTOR_BYTES
+    for sector in range(first_sector, min(end, len(block)), SECTOR_BYTES):
+        start = max(sector, offset)
+        if not any(block[start : sector + SECTOR_BYTES]):
+            return Ending.TORN if is_rest_zero and not any(block[start:]) else Ending.GAP
     return Ending.DAMAGE

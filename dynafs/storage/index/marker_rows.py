@@ -1,14 +1,17 @@
-"""Listing rows of deleted files that have a history: heads whose tombstone is a delete marker or has a note.
+"""Maintains marker rows, by which a version listing finds deleted files that still have a version history.
 
-They are in `live` under a prefix of their own, so ordinary listings never step over them, and a version listing reads
-both kinds from one snapshot.
+A deleted file has no ordinary listing row (`listing_rows`). It gets a marker row, a copy of its record, if its
+tombstone is an S3 delete marker or carries a note: a pending change to a noncurrent version.
+
+Both kinds of rows are in the column family `live`, so a version listing reads them from one snapshot. Marker rows have
+their own key prefix, so ordinary listings never step over them.
 """
 
 from dynafs.errors import RemoteProtocolError
 from dynafs.storage.disk import Batch, Index
 from dynafs.wire.records import decode_record
 
-#: Before a head's key. It sorts before the name of every client's bucket.
+#: The prefix before the record's key. It sorts before the name of every client's bucket.
 MARKED = b"!"
 
 
@@ -21,8 +24,13 @@ class MarkerWrites:
         self._added: set[bytes] = set()
 
     def set_record(self, key: bytes, data: bytes, *, has_file: bool, had_record: bool) -> None:
-        """Set or remove the marker row of a record. data: empty if the record is removed."""
-        if not has_file and _is_marked(data):
+        """Set the marker row of a record, or remove it if the record's new contents need none.
+
+        data: the encoded record, empty if it is removed.
+        has_file: whether the record gets an ordinary listing row.
+        had_record: whether it replaces a record, which may have had a marker row.
+        """
+        if not has_file and _needs_marker_row(data):
             self._batch.put("live", MARKED + key, data)
             self._added.add(key)
         elif key in self._added or (had_record and self._index.get("live", MARKED + key) is not None):
@@ -30,7 +38,7 @@ class MarkerWrites:
             self._batch.delete("live", MARKED + key)
 
 
-def _is_marked(data: bytes) -> bool:
+def _needs_marker_row(data: bytes) -> bool:
     try:
         newest = decode_record(data).newest
     except RemoteProtocolError:

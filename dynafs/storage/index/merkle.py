@@ -4,6 +4,10 @@ The first two bytes of a hash select one of LEAF_COUNT leaves; each BRANCH_LEAVE
 leaf or branch is the XOR of 16 bytes per record or chunk in it, so a write updates one leaf and one branch with its own
 change, in the same batch. Partitions consist of whole leaves for any partition count; the XOR of their sums is the
 partition's root.
+
+There is one tree of each kind, RECORDS and CHUNKS. An item's place is the hash that selects its leaf: a chunk's id, or
+the hash of a record's key. The column family `trees` stores the sums. `by_partition` stores the digest of each record,
+sorted by place, so that one scan finds the records of a leaf. Both can be derived from the records and chunks.
 """
 
 from collections.abc import Generator, Iterable, Iterator, Sequence
@@ -39,7 +43,10 @@ class TreeWrites:
     """The changes of the trees in one batch of writes."""
 
     def __init__(self, index: Index, known: dict[bytes, int] | None = None) -> None:
-        """known: {row of `trees`: sum}, cached from the index."""
+        """Start a batch without changes.
+
+        known: {row of `trees`: sum}, cached from the index.
+        """
         self._index = index
         self._known = {} if known is None else known
         #: {row of `trees`: sum}
@@ -51,18 +58,26 @@ class TreeWrites:
         self._leaves: dict[int, int] = {}
 
     def set_record(self, key: bytes, place: bytes, data: bytes, *, is_new: bool = False) -> bool:
-        """Update the tree for a record with these bytes, empty if it is removed. Return whether there was one. place:
-        hash of the key. is_new: there was certainly none before this batch."""
-        row = _listing_row(key, place)
+        """Update the tree for a record that is written or removed. Return whether the key had a record before.
+
+        place: the hash of the key.
+        data: the encoded record, empty if it is removed.
+        is_new: the key certainly had no record before this batch, which saves a lookup.
+        """
+        row = _digest_key(key, place)
         before = self._digests.get(row)
-        if before is None:
-            before = b"" if is_new else self._index.get("by_partition", row) or b""
-        after = self._digests[row] = record_digest(data)
+        if before is None and not is_new:
+            before = self._index.get("by_partition", row)
+        before = before or b""
+        after = record_digest(data)
+        self._digests[row] = after
         if before != after:
-            removed = _item(RECORDS, place, before) if before else 0
+            removed = _item_sum(RECORDS, place, before) if before else 0
             leaf = leaf_of(place)
-            change = removed ^ _item(RECORDS, place, after)
-            self._leaves[leaf] = self._leaves[leaf] ^ change if leaf in self._leaves else change
+            change = removed ^ _item_sum(RECORDS, place, after)
+            if leaf in self._leaves:
+                change ^= self._leaves[leaf]
+            self._leaves[leaf] = change
         return bool(before)
 
     def set_chunk(self, chunk_id: bytes, *, is_here: bool) -> None:
@@ -76,30 +91,35 @@ class TreeWrites:
 
     def toggle_chunk(self, chunk_id: bytes) -> None:
         """Update the tree for a chunk that the caller knows to come or go. Use either this or `set_chunk`."""
-        self._change(CHUNKS, leaf_of(chunk_id), _item(CHUNKS, chunk_id))
+        self._change(CHUNKS, leaf_of(chunk_id), _item_sum(CHUNKS, chunk_id))
 
     def recount(self, kind: str, branch: int) -> None:
         """Recompute a branch and its leaves from the index, without the changes of this batch."""
         first = branch * BRANCH_LEAVES
-        total = 0
+        branch_sum = 0
         for leaf in range(first, first + BRANCH_LEAVES):
-            right = 0
+            leaf_sum = 0
             for row, digest in leaf_rows(self._index, kind, leaf, b""):
-                right ^= _item(kind, _place(kind, row), digest)
-            total ^= right
-            self._xor(_leaf_row(kind, leaf), right ^ self._stored(_leaf_row(kind, leaf)))
-        self._xor(_branch_row(kind, branch), total ^ self._stored(_branch_row(kind, branch)))
+                leaf_sum ^= _item_sum(kind, _place(kind, row), digest)
+            branch_sum ^= leaf_sum
+            # Apply only the difference from the stored sum, which preserves the other changes of this batch.
+            self._xor(_leaf_row(kind, leaf), leaf_sum ^ self._stored(_leaf_row(kind, leaf)))
+        self._xor(_branch_row(kind, branch), branch_sum ^ self._stored(_branch_row(kind, branch)))
 
     def _change(self, kind: str, leaf: int, change: int) -> None:
         self._xor(_leaf_row(kind, leaf), change)
         self._xor(_branch_row(kind, leaf // BRANCH_LEAVES), change)
 
     def _xor(self, row: bytes, change: int) -> None:
-        self._sums[row] = change ^ (self._sums[row] if row in self._sums else self._stored(row))
+        current = self._sums[row] if row in self._sums else self._stored(row)
+        self._sums[row] = current ^ change
 
     def _stored(self, row: bytes) -> int:
-        total = self._known.get(row)
-        return int.from_bytes(self._index.get("trees", row) or b"", "big") if total is None else total
+        """Return a sum as it was before this batch. A missing row stands for 0."""
+        cached = self._known.get(row)
+        if cached is not None:
+            return cached
+        return int.from_bytes(self._index.get("trees", row) or b"", "big")
 
     def applied(self) -> dict[bytes, int]:
         """Return the sums to cache after the batch was applied."""
@@ -129,15 +149,21 @@ class TreeWrites:
 
 
 def tree_sums(index: Index, kind: str, firsts: Sequence[int], span: int) -> list[bytes]:
-    """Return the sum of `span` leaves for each of these first leaves, ascending."""
-    row_of, step = (_branch_row, BRANCH_LEAVES) if span % BRANCH_LEAVES == 0 else (_leaf_row, 1)
+    """Return one sum for each of several ranges of leaves.
+
+    firsts: the first leaf of each range, in ascending order.
+    span: the number of leaves in each range. If they make up whole branches, the sums of the branches are read.
+    """
+    uses_branches = span % BRANCH_LEAVES == 0
+    row_of = _branch_row if uses_branches else _leaf_row
+    leaves_per_row = BRANCH_LEAVES if uses_branches else 1
     prefix = row_of(kind, 0)[:-_NUMBER_SIZE_BYTES]
     scan = index.scan("trees", prefix)
     number, value = _next_sum(scan, None, prefix)
     sums: list[bytes] = []
     for first in firsts:
-        start = first // step
-        stop = (first + span - 1) // step + 1
+        start = first // leaves_per_row
+        stop = (first + span - 1) // leaves_per_row + 1
         total = 0
         if number < start:
             number, value = _next_sum(scan, row_of(kind, start), prefix)
@@ -156,19 +182,20 @@ def _next_sum(
         row, value = scan.send(start)
     except StopIteration:
         return LEAF_COUNT, b""
-    return (int.from_bytes(row[len(prefix) :], "big") if row.startswith(prefix) else LEAF_COUNT), value
+    if not row.startswith(prefix):
+        return LEAF_COUNT, value
+    return int.from_bytes(row[len(prefix) :], "big"), value
 
 
 def leaf_rows(index: Index, kind: str, leaf: int, after: bytes) -> Iterator[tuple[bytes, bytes]]:
     """Yield the entries of a leaf after an item: (key, digest) for records, (chunk id, empty) for chunks."""
     prefix = leaf.to_bytes(_NUMBER_SIZE_BYTES, "big")
     if kind == CHUNKS:
-        rows = takewhile(
-            lambda row: row[0].startswith(prefix), index.scan("chunks", after + b"\0" if after else prefix)
-        )
+        start = after + b"\0" if after else prefix
+        rows = takewhile(lambda row: row[0].startswith(prefix), index.scan("chunks", start))
         yield from ((chunk_id, b"") for chunk_id, _ in rows if not is_fragment(chunk_id))
         return
-    start = _listing_row(after) + b"\0" if after else prefix
+    start = _digest_key(after) + b"\0" if after else prefix
     for row, digest in takewhile(lambda row: row[0].startswith(prefix), index.scan("by_partition", start)):
         yield row[_PLACE_SIZE_BYTES:], digest
 
@@ -181,12 +208,12 @@ def leaves_page(index: Index, kind: str, leaves: Sequence[int], after: bytes, li
 
 def load_digests(index: Index, keys: Sequence[bytes]) -> None:
     """Read the digests of these records into the index's cache."""
-    index.load("by_partition", [_listing_row(key) for key in keys])
+    index.load("by_partition", [_digest_key(key) for key in keys])
 
 
 def digest_row(key: bytes) -> tuple[str, bytes]:
     """Return the family and key of the row that `listed_digest` reads."""
-    return "by_partition", _listing_row(key)
+    return "by_partition", _digest_key(key)
 
 
 def listed_digest(index: Index, key: bytes) -> bytes:
@@ -195,29 +222,33 @@ def listed_digest(index: Index, key: bytes) -> bytes:
 
 
 def build_trees(index: Index) -> None:
-    """Build both trees from the records and chunks, unless they are up to date."""
+    """Build both trees from the records and chunks, unless they are up to date.
+
+    Only derived rows are deleted. The trees are marked as built last, so the next start repeats an interrupted build.
+    """
     if index.get("node", _STATE_KEY) == _STATE:
         return
     for family in ("by_partition", "trees"):
         _apply(index, ((family, row, b"") for row, _ in index.scan_in_bulk(family, b"")))
     for kind in (RECORDS, CHUNKS):
-        _build(index, kind)
+        _build_tree(index, kind)
     _apply(index, [("node", _STATE_KEY, _STATE)])
     index.sync()
 
 
-def _build(index: Index, kind: str) -> None:
+def _build_tree(index: Index, kind: str) -> None:
     """Build one tree. Nothing else writes at the same time."""
     sums: dict[bytes, int] = {}
     digests: list[tuple[str, bytes, bytes]] = []
     for key, data in index.scan_in_bulk(kind, b""):
         place = _place(kind, key)
         digest = record_digest(data) if kind == RECORDS else b""
-        item = _item(kind, place, digest)
-        for row in (_leaf_row(kind, leaf_of(place)), _branch_row(kind, leaf_of(place) // BRANCH_LEAVES)):
+        item = _item_sum(kind, place, digest)
+        leaf = leaf_of(place)
+        for row in (_leaf_row(kind, leaf), _branch_row(kind, leaf // BRANCH_LEAVES)):
             sums[row] = sums.get(row, 0) ^ item
         if kind == RECORDS:
-            digests.append(("by_partition", _listing_row(key, place), digest))
+            digests.append(("by_partition", _digest_key(key, place), digest))
             if len(digests) == _BUILD_ROWS:
                 _apply(index, digests)
                 digests = []
@@ -226,6 +257,7 @@ def _build(index: Index, kind: str) -> None:
 
 
 def _apply(index: Index, rows: Iterable[tuple[str, bytes, bytes]]) -> None:
+    """Write rows of (family, key, value) in one batch. An empty value deletes its row."""
     batch = index.batch()
     for family, row, value in rows:
         _put_or_delete(batch, family, row, value)
@@ -247,8 +279,8 @@ def _branch_row(kind: str, branch: int) -> bytes:
     return _KINDS[kind] + _BRANCH + branch.to_bytes(_NUMBER_SIZE_BYTES, "big")
 
 
-def _listing_row(key: bytes, place: bytes | None = None) -> bytes:
-    """Return the key of a record's row in `by_partition`. place: the key's hash, if already computed."""
+def _digest_key(key: bytes, place: bytes | None = None) -> bytes:
+    """Return the key of a record's row in `by_partition`. Pass `place` if it has been computed already."""
     return (place or file_hash(key))[:_PLACE_SIZE_BYTES] + key
 
 
@@ -257,9 +289,12 @@ def _place(kind: str, key: bytes) -> bytes:
     return key if kind == CHUNKS else file_hash(key)
 
 
-def _item(kind: str, place: bytes, digest: bytes = b"") -> int:
-    """Return the contribution to the sum. For a record, a hash of key and digest, 0 for an empty digest. For a chunk,
-    the part of its id that does not select the leaf. Fragments count for nothing: no two nodes have the same ones."""
+def _item_sum(kind: str, place: bytes, digest: bytes = b"") -> int:
+    """Return what one record or chunk contributes to the sums of its leaf and branch.
+
+    For a record, that is a hash of its place and digest, or 0 for an empty digest. For a chunk, it is the end of its
+    id. Fragments of erasure-coded chunks contribute 0, because no two nodes have the same ones.
+    """
     if kind == CHUNKS:
         return 0 if is_fragment(place) else int.from_bytes(place[-SUM_SIZE_BYTES:], "big")
     return int.from_bytes(blake3(place + digest).digest(SUM_SIZE_BYTES), "big") if digest else 0

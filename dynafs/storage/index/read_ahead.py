@@ -1,5 +1,8 @@
 """Reads the table files ahead of a scan, so that RocksDB's iterator finds its blocks in the page cache.
 
+A span is a group of neighbouring blocks of one table (`table_spans`). A run is a sorted sequence of tables that do not
+overlap; an iterator merges all runs. A window is a range of keys whose spans have been read in every run.
+
 Problem: rocksdict holds the interpreter lock in every step of an iterator, so a step that waits for the disk stops the
 whole node.
 
@@ -61,15 +64,19 @@ class KeyWindow(NamedTuple):
 
 def table_extents(described: str) -> list[TableExtent]:
     """Return the tables in the property "rocksdb.sstables"."""
-    found = _TABLE.findall(described)
-    return [TableExtent(bytes.fromhex(first), bytes.fromhex(last), int(size)) for _, size, first, last in found]
+    tables = _TABLE.findall(described)
+    return [TableExtent(bytes.fromhex(first), bytes.fromhex(last), int(size)) for _, size, first, last in tables]
 
 
 class TableReadAhead:
-    """The tables of one family. Thread-safe."""
+    """Reads ahead for all scans of one column family. Thread-safe."""
 
     def __init__(self, index: Path, describe: Callable[[], str], load: Callable[[list[bytes]], object]) -> None:
-        """describe: returns the property "rocksdb.sstables". load: a multi-get."""
+        """Prepare to read the tables in the directory `index`.
+
+        describe: returns the family's property "rocksdb.sstables", which lists its tables.
+        load: looks up several keys without holding the interpreter lock.
+        """
         self._index = index
         self._describe = describe
         self._load = load
@@ -77,21 +84,27 @@ class TableReadAhead:
         self._check_at_s = 0.0
         self._tables: dict[str, Table] = {}
         self._runs: list[Run] = []
-        self._last = KeyWindow(END, b"", 0.0, [], [])
+        self._last_window = KeyWindow(END, b"", 0.0, [], [])
         #: in the order of their last read
-        self._recent: dict[Table, None] = {}
+        self._recent_tables: dict[Table, None] = {}
         self._lock = threading.Lock()
 
     def begin(self, version: int, key: bytes, *, may_wait: bool) -> KeyWindow:
-        """Return a window with a key. version: changes with the set of tables. Without may_wait, raises ScanTooLong
-        instead of reading."""
+        """Return a window for a scan that starts at `key`. The previous scan's window is reused if it still applies.
+
+        version: a number that changes whenever the set of tables does.
+        may_wait: if False, raise ScanTooLong instead of reading.
+        """
         if version != self._version:
             with self._lock:
                 self._runs = self._list_runs()
                 self._version = version
                 self._check_at_s = 0.0
-        last = previous = self._last
-        if last.runs is not self._runs or time.monotonic() - last.read_s >= IDLE_S_MAX:
+        previous = self._last_window
+        last = previous
+        is_stale = last.runs is not self._runs or time.monotonic() - last.read_s >= IDLE_S_MAX
+        if is_stale:
+            # Start from an empty window.
             last = KeyWindow(END, b"", 0.0, self._runs, [])
         elif last.low <= key <= last.high:
             return last
@@ -101,80 +114,104 @@ class TableReadAhead:
         else:
             window = self.move(last, key, may_wait=may_wait, is_jump=True)
         # Another thread may have found all of it cached in the meantime.
-        if self._last is previous or not window.reach:
-            self._last = window
+        if self._last_window is previous or not window.reach:
+            self._last_window = window
         return window
 
     def _is_all_cached(self, runs: list[Run], now_s: float) -> bool:
-        """The usual case, in which scans need not follow their spans."""
-        if now_s >= self._check_at_s:
-            self._check_at_s = now_s + IDLE_S_MAX
-            tables = [table for run in runs for table in run]
-            with suppress(OSError, ValueError):
-                return sum(one.size_bytes for one in tables) <= CHECKED_BYTES_MAX and all(map(Table.is_cached, tables))
+        """Return whether all tables are in the page cache. That is the usual case, and needs no reading ahead.
+
+        The kernel is asked at most once in IDLE_S_MAX. In between, the answer is False.
+        """
+        if now_s < self._check_at_s:
+            return False
+        self._check_at_s = now_s + IDLE_S_MAX
+        tables = [table for run in runs for table in run]
+        if sum(table.size_bytes for table in tables) > CHECKED_BYTES_MAX:
+            return False
+        with suppress(OSError, ValueError):
+            return all(map(Table.is_cached, tables))
         return False
 
     def move(self, window: KeyWindow, key: bytes, *, may_wait: bool, is_jump: bool) -> KeyWindow:
-        """Return the window for a key outside a scan's last one. Raises like `begin`."""
+        """Read ahead from a key outside a scan's window, and return the new window. Raises like `begin`.
+
+        is_jump: the scan seeks the key instead of stepping to it, so the distance starts over instead of doubling.
+        """
         is_forward = key >= window.low
         reach = list(window.reach) if is_forward else [(b"", 0)] * len(window.runs)
         oldest_s = window.read_s if is_forward else time.monotonic()
         for number, (high, spans) in enumerate(reach):
             if key > high or not spans:
                 count = SPANS_MIN if is_jump else min(2 * spans, SPANS_MAX)
-                new_high, read_s = self._cover(window.runs[number], key, count, may_wait=may_wait)
+                new_high, read_s = self._read_spans(window.runs[number], key, count, may_wait=may_wait)
                 reach[number] = (new_high, count)
                 oldest_s = min(oldest_s, read_s)
-        return KeyWindow(key, min(reach)[0] if reach else END, oldest_s, window.runs, reach)
+        # The window ends where the run with the shortest reach does.
+        window_high = min(reach)[0] if reach else END
+        return KeyWindow(key, window_high, oldest_s, window.runs, reach)
 
-    def _cover(self, run: Run, key: bytes, count: int, *, may_wait: bool) -> tuple[bytes, float]:
-        """Read so many spans from a key on. Return the key before the last of them, and the time of the oldest read."""
-        bounds: list[bytes] = []
-        oldest_s = now_s = time.monotonic()
+    def _read_spans(self, run: Run, key: bytes, count: int, *, may_wait: bool) -> tuple[bytes, float]:
+        """Read `count` spans of a run from a key on, except those that were read recently.
+
+        Return the key up to which the scan may go, and the time of the oldest read. That key ends the last span but
+        one, so that a step from it still lands in a span that was read.
+        """
+        span_ends: list[bytes] = []
+        now_s = time.monotonic()
+        oldest_s = now_s
         for number in range(bisect_left(run, key, key=by_last_key), len(run)):
             table = run[number]
-            cold = []
+            unread_spans = []
             try:
-                for span in islice(table.spans_from(key, may_wait=may_wait), count - len(bounds)):
-                    bounds.append(min(span.last_key, table.last_key))
+                for span in islice(table.spans_from(key, may_wait=may_wait), count - len(span_ends)):
+                    span_ends.append(min(span.last_key, table.last_key))
                     if now_s - span.read_s < IDLE_S_MAX:
                         oldest_s = min(oldest_s, span.read_s)
                     else:
-                        cold.append(span)
-                if cold:
+                        unread_spans.append(span)
+                if unread_spans:
                     if not may_wait:
                         raise ScanTooLong
-                    table.read(cold)
+                    table.read(unread_spans)
                     self._note_read(table)
             except (OSError, *FORMAT_ERRORS):
                 # Compacted meanwhile, or damaged.
                 return table.last_key, oldest_s
-            if len(bounds) == count:
-                return bounds[-2], oldest_s
+            if len(span_ends) == count:
+                return span_ends[-2], oldest_s
         return END, oldest_s
 
     def _note_read(self, table: Table) -> None:
-        if table not in self._recent:
+        """Mark a table as the most recently read. With too many, free the decoded block index of the oldest."""
+        if table not in self._recent_tables:
             # RocksDB opens a table at its first use, and reads its filter then.
             self._load([table.first_key, table.last_key])
         with self._lock:
-            self._recent.pop(table, None)
-            self._recent[table] = None
-            if len(self._recent) > RECENT_TABLES_MAX:
-                oldest = next(iter(self._recent))
-                del self._recent[oldest]
+            self._recent_tables.pop(table, None)
+            self._recent_tables[table] = None
+            if len(self._recent_tables) > RECENT_TABLES_MAX:
+                oldest = next(iter(self._recent_tables))
+                del self._recent_tables[oldest]
                 oldest.forget()
 
     def _list_runs(self) -> list[Run]:
+        """Return the current runs. Tables that were known before are reused, with what they have cached."""
         runs: list[Run] = []
         known = self._tables
         self._tables = {}
         for level, text in enumerate(self._describe().split("--- level ")[1:]):
-            tables = {
-                number: known.get(number)
-                or Table(f"{self._index}/{number:0>6}.sst", int(size), bytes.fromhex(first), bytes.fromhex(last))
-                for number, size, first, last in _TABLE.findall(text)
-            }
-            self._tables |= tables
-            runs += [list(tables.values())] if level and tables else [[table] for table in tables.values()]
+            tables = []
+            for number, size, first, last in _TABLE.findall(text):
+                table = known.get(number)
+                if table is None:
+                    path = f"{self._index}/{number:0>6}.sst"
+                    table = Table(path, int(size), bytes.fromhex(first), bytes.fromhex(last))
+                self._tables[number] = table
+                tables.append(table)
+            if level == 0:
+                # These tables may overlap, so each is a run of its own.
+                runs += [[single] for single in tables]
+            elif tables:
+                runs.append(tables)
         return runs

@@ -1,10 +1,12 @@
-"""Reads the index of a stopped node without modifying it, as far as its damage allows.
+"""Reads the index (a RocksDB database) of a stopped node without modifying it, as far as its damage allows.
 
-rocksdict writes into a database's directory even in read-only mode. So RocksDB gets a temporary directory of symbolic
-links, where its own repair is harmless too.
+The rows are in tables (*.sst), which a manifest lists, and in write-ahead logs (*.log). rocksdict writes into a
+database's directory even in read-only mode. So RocksDB gets a temporary directory of symbolic links to these files,
+where its own repair is harmless too.
 
-A power cut leaves sectors of zeros in a padded log, and so can damage. If all confirmed writes precede them, the log
-ends there, as it will for the node. Otherwise it is damaged, and what follows them is read too.
+A power cut leaves sectors of zeros in a padded log (see `log_padding`), and so can damage. The confirmed position,
+which the node stores outside the index, tells how far its commits had come. If all confirmed writes precede the zeros,
+the log ends there, as it will for the node. Otherwise it is damaged, and what follows them is read too.
 """
 
 import shutil
@@ -36,16 +38,23 @@ OPEN_TABLES_MAX = 32
 
 
 class ReadOnlyIndex(Index):
-    """The index of any release. One that is too damaged to be opened is empty. An obstacle raises OSError.
+    """The index of any release. If it is too damaged to be opened, it appears empty.
 
-    manifest: the one that was usable, if any. damage: why rows may be missing or outdated, else empty.
+    An obstacle (a problem of the machine's setup, such as a missing permission) raises OSError and is no damage.
+
+    manifest: the manifest with which the index could be opened, if any.
+    damage: why rows may be missing or outdated, empty if there is no damage.
     """
 
     def __init__(
         self, path: Path, *, is_salvage: bool = False, scratch: Path | None = None, data: Path | None = None
     ) -> None:
-        """is_salvage: ignore the manifest, and read whatever tables there are. scratch: replaces $TMPDIR.
-        data: the data directory, whose position file tells what was confirmed. Raises OSError."""
+        """Open the index in the directory `path`. Raises OSError.
+
+        is_salvage: ignore the manifest, and read whatever tables there are.
+        scratch: where to create the temporary directory, instead of $TMPDIR.
+        data: the data directory, whose position file has the confirmed position.
+        """
         self.path = path.absolute()
         self._scratch = tempfile.TemporaryDirectory(prefix="dynafs-", dir=scratch)
         self._tables: dict[str, Any] = {}
@@ -62,52 +71,67 @@ class ReadOnlyIndex(Index):
             raise
 
     def _open_best(self, data: Path | None, *, is_salvage: bool) -> None:
+        """Open as much of the index as can be read, and set `damage` if that may not be all of it."""
         if not data_files(self.path):
             self.damage = "the index is missing"
-            return
-        if is_salvage:
-            links = self._link(data_files(self.path))
-            self.damage = "the index was read without its manifest"
-            with suppress(Exception):
-                Rdict.repair(str(links), _options())
-            self._open(links, DBRecoveryMode.skip_any_corrupted_record())
-            return
+        elif is_salvage:
+            self._open_without_manifest()
+        else:
+            self._open_with_any_manifest(data)
+
+    def _open_without_manifest(self) -> None:
+        """Let RocksDB build a temporary manifest from the tables and logs, and open the result."""
+        links = self._link(data_files(self.path))
+        self.damage = "the index was read without its manifest"
+        with suppress(Exception):
+            Rdict.repair(str(links), _options())
+        self._open(links, DBRecoveryMode.skip_any_corrupted_record())
+
+    def _open_with_any_manifest(self, data: Path | None) -> None:
+        """Open the index with the first manifest that works: the current one, then the others, newest first."""
         current = current_manifest(self.path)
         endings = _log_endings(self.path)
         confirmed = None if data is None else confirmed_position(data, self.path)
-        for manifest in sorted(manifests(self.path), key=lambda one: one != current):
-            if _may_be_power_cut(endings, confirmed) and self._open_prefix(manifest, confirmed):
+        for manifest in sorted(manifests(self.path), key=lambda path: path != current):
+            if _may_be_power_cut(endings, confirmed) and self._open_like_node(manifest, confirmed):
                 self.manifest = manifest
                 self.damage = ""
                 self.is_torn = True
                 return
-            links = self._link_with(manifest, data_files(self.path))
+            links = self._link_with_manifest(manifest, data_files(self.path))
             # The first mode rejects a damaged log; the second skips the damage.
             self.damage = self._open(links, DBRecoveryMode.tolerate_corrupted_tail_records())
-            if not self.damage or not self._open(links, DBRecoveryMode.skip_any_corrupted_record()):
-                self.manifest = manifest
-                if not self.damage and Ending.GAP in endings:
-                    # RocksDB skips zeros without an error.
-                    self.damage = "the log of the index has a gap"
-                return
+            if self.damage:
+                failure = self._open(links, DBRecoveryMode.skip_any_corrupted_record())
+                if failure:
+                    continue
+            elif Ending.GAP in endings:
+                # RocksDB skips zeros without an error.
+                self.damage = "the log of the index has a gap"
+            self.manifest = manifest
+            return
         self.damage = self.damage or "the index has no manifest"
 
     def has_unread_files(self) -> bool:
         """Return whether a salvage could find more: no manifest is usable, or it does not list all tables."""
         if self.manifest is None:
             return bool(data_files(self.path))
-        listed = {Path(one["name"]).name for one in self._tables["records"].live_files()}
+        listed = {Path(file["name"]).name for file in self._tables["records"].live_files()}
         return any(table.name not in listed for table in files_in(self.path, suffix=".sst"))
 
     def would_open_with(self, position: Position) -> bool:
-        """Return whether a node could open the index, and would find all commits up to a position. Read no more."""
-        return self.manifest is not None and self._open_prefix(self.manifest, position)
+        """Return whether a node could open the index, and would find all commits up to a position.
 
-    def _open_prefix(self, manifest: Path, confirmed: Position | None) -> bool:
+        This reopens the database in another mode, so do not read from this object afterwards.
+        """
+        return self.manifest is not None and self._open_like_node(self.manifest, position)
+
+    def _open_like_node(self, manifest: Path, confirmed: Position | None) -> bool:
         """Open the index as its node would. Return False, with nothing open, if it fails or loses confirmed writes."""
         with suppress(OSError, StoreError):
-            links = self._link_with(manifest, files_in(self.path, suffix=".sst"))
-            # The copies go as soon as their rows are in memory, or if they do not fit.
+            links = self._link_with_manifest(manifest, files_in(self.path, suffix=".sst"))
+            # `mark_gaps` changes the logs, so it gets copies. They are deleted as soon as their rows are in memory, or
+            # if they do not fit on the disk.
             try:
                 for log in files_in(self.path, suffix=".log"):
                     shutil.copyfile(log, links / log.name)
@@ -121,12 +145,13 @@ class ReadOnlyIndex(Index):
         self._tables.clear()
         return False
 
-    def _link_with(self, manifest: Path, files: list[Path]) -> Path:
+    def _link_with_manifest(self, manifest: Path, files: list[Path]) -> Path:
         links = self._link([*files, manifest])
         (links / CURRENT_FILE).write_bytes(current_naming(manifest))
         return links
 
     def _link(self, files: list[Path]) -> Path:
+        """Return a new temporary directory with a symbolic link to each of these files."""
         links = Path(tempfile.mkdtemp(dir=self._scratch.name))
         for file in files:
             (links / file.name).symlink_to(file)
@@ -155,9 +180,11 @@ class ReadOnlyIndex(Index):
         """Raise OSError, with the file's own path instead of its link. Callers take a StoreError for damage."""
         try:
             raise_if_obstacle(error)
-        except OSError as found:
-            if found.filename and exists(file := self.path / Path(found.filename).name):
-                found.filename = str(file)
+        except OSError as os_error:
+            if os_error.filename:
+                original = self.path / Path(os_error.filename).name
+                if exists(original):
+                    os_error.filename = str(original)
             raise
 
     def _damaged(self, family: str, error: Exception) -> StoreFailed:
@@ -211,10 +238,11 @@ def _log_endings(index: Path) -> list[Ending]:
 
 
 def _may_be_power_cut(endings: list[Ending], confirmed: Position | None) -> bool:
-    faults = [one for one in endings if one not in {Ending.NOTHING, Ending.ZEROS}]
+    """Return whether some log ends badly, and a power cut could explain it."""
+    faults = [ending for ending in endings if ending not in {Ending.NOTHING, Ending.ZEROS}]
     if confirmed is None:
         # Any record after the fault may have been confirmed.
-        return faults == endings[-1:] == [Ending.TORN]
+        return faults == [Ending.TORN] and endings[-1] is Ending.TORN
     return bool(faults) and Ending.DAMAGE not in faults
 
 

@@ -1,12 +1,15 @@
 """The queue of references that garbage collection has to look at, so that it need not read all the others.
 
+A reference says that an upload uses a chunk. It is released when the upload may no longer need the chunk. In this
+module, `row` is the key of a reference: the chunk id followed by the upload id.
+
 Entries are stored in `node`: "suspect:", chunk id, upload id -> the collector's note, empty at first. A family of their
 own would keep older releases from opening the index. The prefix sorts after those that are scanned there, so no other
 scan steps over the deletion marks of the queue.
 
-A release adds its entry in the same batch, and the removal of a reference removes it. Otherwise the queue may be
-incomplete or out of date, for example after an older release has used the directory: the collector decides by the
-reference itself, and `garbage_collection.reference_sweep` adds what is missing.
+The batch that releases a reference adds its entry, and the one that removes a reference removes it. Otherwise the queue
+may be incomplete or out of date, for example after an older version of dynafs has used the directory: the collector
+decides by the reference itself, and `garbage_collection.reference_sweep` adds what is missing.
 """
 
 from collections.abc import Callable, Iterable
@@ -20,27 +23,32 @@ _PREFIX = b"suspect:"
 
 
 def enqueue(batch: Batch, row: bytes) -> None:
-    """Add the entry of a reference, or clear its note. row: chunk id and upload id."""
+    """Add the entry of a reference, or clear its note if it is queued already."""
     batch.put("node", _PREFIX + row, b"")
 
 
 def dequeue(batch: Batch, row: bytes) -> None:
-    """Remove the entry of a reference."""
+    """Remove the entry of a reference that is gone, or that the collector has finished with. No chunk is affected."""
     batch.delete("node", _PREFIX + row)
 
 
 def enqueue_missing(index: Index, batch: Batch, references: Iterable[Reference]) -> None:
     """Add the entries that the queue lacks; the others keep their notes."""
-    for one in references:
-        if index.get("node", _PREFIX + (row := one.chunk_id + one.upload_id)) is None:
+    for reference in references:
+        row = reference.chunk_id + reference.upload_id
+        if index.get("node", _PREFIX + row) is None:
             enqueue(batch, row)
 
 
 def update_entries(
     batch: Batch, entries: Iterable[QueueEntry], current: Callable[[bytes, bytes], Reference | None]
 ) -> None:
-    """Store the notes of entries, and remove those without one. An entry whose reference has changed is left alone: it
-    may have been released again. current: returns a chunk's reference from an upload as it is now."""
+    """Store the collector's notes, and remove the entries whose note is None.
+
+    An entry is left alone if its reference has changed since the collector read it: it may have been released again.
+
+    current: returns the reference that is stored now for a chunk id and an upload id.
+    """
     for row, reference, note in entries:
         if current(row[:CHUNK_ID_SIZE_BYTES], row[CHUNK_ID_SIZE_BYTES:]) != reference:
             continue
@@ -53,5 +61,9 @@ def update_entries(
 def scan_queue(index: Index, after: bytes, limit: int) -> list[QueueEntry]:
     """Return up to `limit` entries after a pair of chunk and upload id, in this order."""
     rows = takewhile(lambda row: row[0].startswith(_PREFIX), index.scan("node", _PREFIX + after + b"\0"))
-    notes = ((key.removeprefix(_PREFIX), note) for key, note in islice(rows, limit))
-    return [QueueEntry(row, reference_in(row, index.get("references", row)), note) for row, note in notes]
+    entries = []
+    for key, note in islice(rows, limit):
+        row = key.removeprefix(_PREFIX)
+        reference = reference_in(row, index.get("references", row))
+        entries.append(QueueEntry(row, reference, note))
+    return entries

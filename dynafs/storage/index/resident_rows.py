@@ -1,4 +1,7 @@
-"""A copy in memory of a family that is nearly always small, and that the event loop reads as a whole."""
+"""Keeps a copy in memory of the column family `quarantine`, which lists the damaged chunks.
+
+That family is nearly always small. The event loop reads all of it, and must not wait for the disk to do so.
+"""
 
 import threading
 from bisect import bisect_left
@@ -11,7 +14,10 @@ ROWS_MAX = 4096
 
 
 class ResidentRows:
-    """rows: never changed in place. None while they may differ from the index, which must be read then."""
+    """The copy of the family. Readers need no lock, because it is replaced and never changed in place.
+
+    rows: the copy, or None if it may differ from the index. Readers must then read the index.
+    """
 
     def __init__(self) -> None:
         self.rows: Mapping[bytes, bytes] | None = None
@@ -19,11 +25,15 @@ class ResidentRows:
 
     def fill(self, rows: Iterator[tuple[bytes, bytes]]) -> None:
         """Take over all rows of the family, unless they are too many."""
-        found = dict(islice(rows, ROWS_MAX + 1))
-        self.rows = found if len(found) <= ROWS_MAX else None
+        loaded = dict(islice(rows, ROWS_MAX + 1))
+        self.rows = loaded if len(loaded) <= ROWS_MAX else None
 
     def follow(self, changes: Mapping[bytes, bytes | None], write: Callable[[], None]) -> None:
-        """Call a function that makes these changes in the index; None stands for a removal."""
+        """Write changes to the index, and update the copy. If the write fails, an affected copy is dropped.
+
+        changes: {key: its new value, None for a removal}
+        write: makes these changes in the index.
+        """
         with self._lock:
             rows = self.rows
             if rows is None or all(rows.get(key) == value for key, value in changes.items()):
@@ -31,13 +41,14 @@ class ResidentRows:
                 return
             self.rows = None
             write()
-            self.fill((key, value) for key, value in {**rows, **changes}.items() if value is not None)
+            merged = {**rows, **changes}
+            self.fill((key, value) for key, value in merged.items() if value is not None)
 
 
 def scan_rows(rows: Mapping[bytes, bytes], start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
-    """Yield rows as `Index.scan` does."""
+    """Yield (key, value) from `start` on, in key order. Send a key into the generator to skip to it."""
     keys = sorted(rows)
-    at = bisect_left(keys, start)
-    while at < len(keys):
-        jump = yield keys[at], rows[keys[at]]
-        at = at + 1 if jump is None else bisect_left(keys, jump)
+    position = bisect_left(keys, start)
+    while position < len(keys):
+        jump = yield keys[position], rows[keys[position]]
+        position = position + 1 if jump is None else bisect_left(keys, jump)

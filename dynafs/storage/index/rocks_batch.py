@@ -1,4 +1,7 @@
-"""A batch of writes, kept in Python until it is applied."""
+"""Collects writes to the index that RocksDB is to apply atomically.
+
+They are kept in Python, because RocksDB uses up its own batch even if it rejects the write, and a retry needs another.
+"""
 
 from typing import Any
 
@@ -13,12 +16,13 @@ class RocksBatch(Batch):
     """Writes to RocksDB that are applied together."""
 
     def __init__(self, opening: int) -> None:
+        #: `Index.opening` when the batch was begun; the batch is rejected if the index has been reopened since
         self.opening = opening
         #: (family, key, value); without a value for a removal
         self._rows: list[tuple[str, bytes, bytes | None]] = []
         #: {family: number of removed rows}
         self.removals: dict[str, int] = {}
-        #: the changes to RESIDENT_FAMILY
+        #: the changes to RESIDENT_FAMILY, of which the index keeps a copy in memory
         self.resident: dict[bytes, bytes | None] = {}
 
     def put(self, family: str, key: bytes, value: bytes) -> None:

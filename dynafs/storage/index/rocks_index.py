@@ -1,4 +1,8 @@
-"""The index, implemented with RocksDB.
+"""Implements the index, a node's key-value database, with RocksDB.
+
+The index is broken from a failed write until it is reopened, and damaged once a checksum has failed. The ballast is a
+file that reserves disk space and lends it out when the disk is full. An obstacle is an error in the machine's setup,
+such as a missing permission, which says nothing about the data.
 
 After a failed write, RocksDB rejects all others until it is reopened. The index reopens it in place, before the next
 write, as soon as a probe shows that the disk has room for that; until then, reads continue. RocksDB rewrites the
@@ -111,11 +115,12 @@ class RocksIndex(Index):
             raise
 
     def _open(self) -> None:
+        """Open the database, or create it if there is none. Raises StoreError."""
         try:
-            is_unnamed = current_manifest(self._path) is None and data_files(self._path)
+            has_data_without_manifest = current_manifest(self._path) is None and data_files(self._path)
         except OSError as error:
             raise self._failure(error, "open the index") from error
-        if is_unnamed:
+        if has_data_without_manifest:
             # Without CURRENT, RocksDB would start an empty database and delete the tables.
             raise StoreFailed(f"cannot open the index: {self._path / CURRENT_FILE} names no manifest; {REPAIR_ADVICE}")
         options, families = index_options(
@@ -139,26 +144,32 @@ class RocksIndex(Index):
 
     @property
     def state(self) -> str:
-        """See `Index.state`."""
+        """The health of the index, empty if all is well; see `Index.state`."""
         if self._is_damaged:
             return "damaged"
-        return "" if not self._is_broken else "failing" if self.obstacle is None else "obstructed"
+        if not self._is_broken:
+            return ""
+        return "failing" if self.obstacle is None else "obstructed"
 
     def estimated_rows(self, family: str) -> int:
         """Return RocksDB's estimate, which counts a replaced row twice until it is compacted."""
         table = self._tables.get(family)
-        return 0 if table is None else table.property_int_value("rocksdb.estimate-num-keys") or 0
+        if table is None:
+            return 0
+        return table.property_int_value("rocksdb.estimate-num-keys") or 0
 
     def size_bytes(self) -> int:
         """Return the size of the tables and of the rows that are only in the log so far, without asking the disk."""
-        tables_bytes, memory_bytes = (
-            sum(table.property_int_value(name) or 0 for table in list(self._tables.values()))
-            for name in ("rocksdb.total-sst-files-size", "rocksdb.cur-size-all-mem-tables")
-        )
+        tables_bytes = self._sum_over_families("rocksdb.total-sst-files-size")
+        memory_bytes = self._sum_over_families("rocksdb.cur-size-all-mem-tables")
         # Both are upper bounds: memtables grow in large steps, and the ballast does not see every flush.
         return tables_bytes + min(memory_bytes, self.ballast.unflushed_bytes)
 
+    def _sum_over_families(self, property_name: str) -> int:
+        return sum(family.property_int_value(property_name) or 0 for family in list(self._tables.values()))
+
     def _failure(self, error: Exception, doing: str) -> StoreError:
+        """Translate an error of RocksDB. If it reports corruption, also mark the index as damaged."""
         if not str(error).startswith("Corruption") or obstacle_of(error) is not None:
             return translate(error, doing, self._path)
         if not self._is_damaged and self.opening:
@@ -176,7 +187,7 @@ class RocksIndex(Index):
             return value
 
     def get_cached(self, family: str, key: bytes) -> bytes | None:
-        """See `Index.get_cached`."""
+        """Return a raw value. Raises NotCached if that would probably have to wait for the disk."""
         if family == RESIDENT_FAMILY and (rows := self._resident.rows) is not None:
             return rows.get(key)
         value: bytes | None
@@ -192,11 +203,11 @@ class RocksIndex(Index):
         return value
 
     def load(self, family: str, keys: Sequence[bytes]) -> None:
-        """See `Index.load`."""
-        cold = [key for key in keys if not self.is_cached(family, key)]
-        for start in range(0, len(cold), LOADED_ROWS_MAX):
-            some = cold[start : start + LOADED_ROWS_MAX]
-            self._read(family, some, len(some))
+        """Load the rows of these keys into RocksDB's cache, without holding the interpreter lock."""
+        uncached = [key for key in keys if not self.is_cached(family, key)]
+        for start in range(0, len(uncached), LOADED_ROWS_MAX):
+            group = uncached[start : start + LOADED_ROWS_MAX]
+            self._read(family, group, len(group))
 
     def _read(self, family: str, keys: bytes | list[bytes], rows: int) -> Any:
         """Return the value of one key, holding the interpreter lock, or the values of a list, releasing it."""
@@ -208,14 +219,16 @@ class RocksIndex(Index):
             raise self._failure(error, "read the index") from error
 
     def scan(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
-        """Yield (key, value) from `start` on, in key order. Send a key into the generator to skip to it. Raises
-        StoreFailed at a damaged block: without that, it would look like the end of the family."""
+        """Yield (key, value) from `start` on, in key order. Send a key into the generator to skip to it.
+
+        Raises StoreFailed at a damaged block, which would otherwise look like the end of the family.
+        """
         if family == RESIDENT_FAMILY and (rows := self._resident.rows) is not None:
             return scan_rows(rows, start)
         return self._scanners[family].scan(start)
 
     def scan_in_bulk(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
-        """See `Index.scan_in_bulk`."""
+        """Scan like `scan`, without filling the cache."""
         return self._scanners[family].scan(start, is_bulk=True)
 
     def scan_briefly(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
@@ -237,7 +250,8 @@ class RocksIndex(Index):
         """Apply a batch atomically. Raises StoreError."""
         rocks = cast("RocksBatch", batch)
         raw = rocks.encoded(self._handles)
-        self.ballast.before_write(size_bytes := raw.size_in_bytes())
+        size_bytes = raw.size_in_bytes()
+        self.ballast.before_write(size_bytes)
         self._padding.unsynced_bytes += size_bytes
         with self._writers:
             if rocks.opening != self.opening:
@@ -259,19 +273,20 @@ class RocksIndex(Index):
 
     def _wait_until(self, is_done: Callable[[], bool]) -> None:
         """Wait for RocksDB's flushes and compactions to catch up. Raises StoreFull if they keep failing."""
-        failures = self._background_failures() + STALL_FAILURES_MAX
+        failures_max = self._background_failures() + STALL_FAILURES_MAX
         pause_s = STALL_PAUSE_S_MIN
         while not is_done():
-            self._check_background(failures)
+            self._check_background(failures_max)
             time.sleep(pause_s)
             pause_s = min(2 * pause_s, STALL_PAUSE_S_MAX)
 
     def _background_failures(self) -> int:
         return self._db.property_int_value("rocksdb.background-errors") or 0
 
-    def _check_background(self, failures: int) -> None:
-        """Raise StoreFull if there were more failures than these. Those with another cause fail writes too."""
-        if self._background_failures() > failures:
+    def _check_background(self, failures_max: int) -> None:
+        """Raise StoreFull if RocksDB has counted more than `failures_max` failed flushes and compactions."""
+        if self._background_failures() > failures_max:
+            # Any cause other than a lack of space fails writes too, so this empty write raises it.
             self._write_at_once(WriteBatch(raw_mode=True))
             raise StoreFull("a compaction of the index has run out of space")
 
@@ -314,25 +329,30 @@ class RocksIndex(Index):
             self._padding.after_sync(time.monotonic() - began_s)
 
     def unflushed_bytes(self) -> int:
-        """See `Index.unflushed_bytes`."""
+        """Return an upper bound for the size of the rows that are in no table file yet."""
         return self.ballast.unflushed_bytes
 
     def slices(self, family: str) -> KeySlices:
-        """See `Index.slices`."""
+        """Return the key ranges in which a family is compacted. Raises StoreFailed."""
         return self._scanners[family].slices(table_size_bytes(self.ballast.disk_bytes) // 2)
 
     def compact(self, family: str, first: bytes, last: bytes, *, is_last: bool = True, is_full: bool = True) -> None:
-        """See `Index.compact`."""
+        """Free the space of rows between two keys that were already replaced or deleted. Raises StoreError.
+
+        is_last: no other range follows.
+        is_full: the disk already refuses uploads, so the ballast's space may be used.
+        """
         self._reopen_if_broken()
         was_refused = self._was_compaction_refused
+        may_borrow = is_full or was_refused
         lend = partial(self.ballast.lent_if_needed, was_refused=was_refused)
         try:
-            with self._writing("compact the index"), lend() if is_full or was_refused else nullcontext():
+            with self._writing("compact the index"), lend() if may_borrow else nullcontext():
                 # The log contains the old rows too, and is only removed when all families are flushed.
                 self._flush()
                 self._wait_until(partial(self._may_flush, family))
                 failures = self._background_failures()
-                # It may flush, and reports no error.
+                # `compact_range` may flush too. It reports no error, so compare the counts of failures.
                 self._tables[family].compact_range(first, last)
                 self._check_background(failures)
         except StoreFull:
@@ -355,7 +375,7 @@ class RocksIndex(Index):
             self._flush()
             for _ in range(COPY_ATTEMPTS):
                 self._flush()
-                tables = {Path(one["name"]).name for one in self._db.live_files()}
+                tables = {Path(file["name"]).name for file in self._db.live_files()}
                 if copy_live(self._path, path, tables, self._log_lock):
                     return
             # This stops the node meanwhile, but also works across file systems and beside any number of compactions.
@@ -363,8 +383,10 @@ class RocksIndex(Index):
 
     @contextmanager
     def _writing(self, doing: str) -> Iterator[None]:
-        """Keep the index open during a write, and note a failure of RocksDB. Commits do the same without the cost of
-        a generator."""
+        """Keep the index open during a write, and mark it as broken if RocksDB fails.
+
+        `apply` and `sync` do the same inline, to save every commit the cost of a generator.
+        """
         with self._writers:
             try:
                 yield
@@ -372,6 +394,7 @@ class RocksIndex(Index):
                 self._fail_write(error, doing)
 
     def _fail_write(self, error: Exception, doing: str) -> NoReturn:
+        """Mark the index as broken, and raise the error as a StoreError. A StoreFailed is only passed on."""
         if isinstance(error, StoreFailed):
             raise error
         failure = self._failure(error, doing)
@@ -381,14 +404,17 @@ class RocksIndex(Index):
         raise failure from error
 
     def _note_obstacle(self, error: Exception) -> None:
-        found = obstacle_of(error, self._path)
-        self.obstacle = None if found is None or found.is_disk_fault or found.is_lack_of_space else found
-        if self.obstacle is not None:
-            # No write may come that would show that it is gone.
+        """Set `obstacle` from the cause of a failure, and start retrying in the background if there is one."""
+        obstacle = obstacle_of(error, self._path)
+        if obstacle is None or obstacle.is_disk_fault or obstacle.is_lack_of_space:
+            self.obstacle = None
+        else:
+            self.obstacle = obstacle
+            # There might be no further write to discover that the obstacle is gone.
             self._reopen_later()
 
     def kept_open(self) -> Writers:
-        """See `Index.kept_open`."""
+        """Return a context in which the index is not reopened. Do not write to the index inside it."""
         return self._writers
 
     def _reopen_if_broken(self) -> None:
@@ -398,14 +424,14 @@ class RocksIndex(Index):
         with self._writers.lock:
             if not self._is_broken:
                 return
-            cause = StoreFull if self._was_full else StoreFailed
+            error_class = StoreFull if self._was_full else StoreFailed
             if time.monotonic() < self._retry_at_s:
                 reason = "the index will be reopened soon" if self.obstacle is None else self.obstacle
-                raise cause(f"a write to the index has failed; {reason}")
+                raise error_class(f"a write to the index has failed; {reason}")
             self._retry_at_s = time.monotonic() + REOPEN_EVERY_S
             if (obstacle := obstacle_in(self._path)) is not None:
                 # The attempt would leave the index closed, and so end reads too.
-                raise cause(f"cannot reopen the index: {obstacle}")
+                raise error_class(f"cannot reopen the index: {obstacle}")
             try:
                 with self.ballast.lent():
                     _probe(self._path.with_name("probe"), self.ballast.opening_bytes)
@@ -421,6 +447,7 @@ class RocksIndex(Index):
         log.info("store.mended", opening=self.opening)
 
     def _reopen(self) -> None:
+        """Close and open the database, then let the store recover lost rows. The caller holds the writers' lock."""
         self._writers.wait_for_all()
         if self._tables:
             self._close_database()
@@ -457,6 +484,7 @@ class RocksIndex(Index):
                 self._reopen_if_broken()
 
     def _close_database(self) -> None:
+        """Drop all handles and close the database. Rows that cannot be flushed remain in its log."""
         if not all(map(self._may_flush, FAMILIES)):
             # rocksdict flushes each family that it lets go of, holding the interpreter lock. The rows are in the log.
             self._db.cancel_all_background(wait=False)

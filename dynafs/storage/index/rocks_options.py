@@ -10,16 +10,20 @@ from dynafs.storage.open_files import open_tables_max
 
 #: Has the options that can only be read from a file.
 OPTIONS_DIRECTORY = Path(__file__).with_name("rocksdb")
-#: A table is compacted if its deletion marks are this dense.
+#: A table is compacted if it has MARKS_PER_WINDOW deletion markers among any MARKS_WINDOW_ROWS consecutive rows, or if
+#: they make up MARKS_SHARE of all its rows.
 MARKS_WINDOW_ROWS = 1024
 MARKS_PER_WINDOW = 256
 MARKS_SHARE = 0.25
 
 
 def index_options(cache_size_bytes: int, write_buffer_size_bytes: int, disk_bytes: int) -> tuple[Any, dict[str, Any]]:
-    """Return the options of the database, and {family: its options}. disk_bytes: size of the file system."""
-    # The LRU cache is split into shards of 512 KiB, too small for the whole filters that older tables have. 0: blocks
-    # are of any size.
+    """Return the options of the database, and {column family: its options}.
+
+    disk_bytes: the size of the file system.
+    """
+    # The LRU cache is split into shards of 512 KiB, too small for the whole filters that older tables have.
+    # An estimated entry size of 0 allows blocks of any size.
     cache = Cache.new_hyper_clock_cache(cache_size_bytes, 0)
     options, _ = Options.load_latest(str(OPTIONS_DIRECTORY))
     _set_family(options, cache, disk_bytes)
@@ -45,6 +49,7 @@ def table_size_bytes(disk_bytes: int) -> int:
 
 
 def _set_family(options: Any, cache: Any, disk_bytes: int) -> None:
+    """Set the options that all column families share: table format, compression and compaction."""
     options.set_block_based_table_factory(_table_options(cache))
     options.set_compression_type(DBCompressionType.lz4())
     options.add_compact_on_deletion_collector_factory(MARKS_WINDOW_ROWS, MARKS_PER_WINDOW, MARKS_SHARE)
@@ -55,6 +60,7 @@ def _set_family(options: Any, cache: Any, disk_bytes: int) -> None:
 
 
 def _table_options(cache: Any) -> Any:
+    """Return the options for table files, with Bloom filters and block indexes that share the given cache."""
     table = BlockBasedOptions()
     table.set_block_cache(cache)
     table.set_bloom_filter(10, block_based=False)

@@ -1,4 +1,7 @@
-"""Encoding of references and hints in the index.
+"""Encodes references and hints as rows of the index.
+
+A reference says that an upload of a file uses a chunk. A hint says that a record or chunk must still be delivered to
+another node, its target. In this module, `row` is the key of a row. Sizes below are in bytes.
 
 Reference. Row: chunk id (32) | upload id (16). Value: since ms (8) | key of the file.
 Hint of a record. Row: target NUL "r" key. Value: since ms (8) | size bytes (4) | is counted (1).
@@ -25,10 +28,13 @@ def encode_reference(key: bytes, since_ms: int) -> bytes:
 
 def decode_reference(row: bytes, value: bytes) -> Reference:
     """Return the reference in a row."""
-    if value[:1] != b"\0":
-        return Reference(row[:CHUNK_ID_SIZE_BYTES], row[CHUNK_ID_SIZE_BYTES:], value, 0)
+    chunk_id = row[:CHUNK_ID_SIZE_BYTES]
+    upload_id = row[CHUNK_ID_SIZE_BYTES:]
+    has_time = value[:1] == b"\0"
+    if not has_time:
+        return Reference(chunk_id, upload_id, value, 0)
     since_ms = int.from_bytes(value[:_SINCE_SIZE_BYTES], "big")
-    return Reference(row[:CHUNK_ID_SIZE_BYTES], row[CHUNK_ID_SIZE_BYTES:], value[_SINCE_SIZE_BYTES:], since_ms)
+    return Reference(chunk_id, upload_id, value[_SINCE_SIZE_BYTES:], since_ms)
 
 
 def reference_in(row: bytes, value: bytes | None) -> Reference | None:

@@ -1,9 +1,11 @@
-"""The index from upload ids to the rows of noncurrent versions.
+"""A secondary index that finds a noncurrent version of a file by the id of the upload that created it.
 
-A chunk's reference names a file and an upload. The key of a row also contains the version's number, which is chosen
-after the chunks are stored, so without this index a lookup would read all rows of the file.
+In a versioned bucket, each noncurrent version has a record of its own, called its row. A chunk's reference names only a
+file and an upload. The key of a row also contains the version's number, which is chosen after the chunks are stored, so
+without this index a lookup would read all rows of the file.
 
-Entries are stored in `node`, in the batch that writes the row: "row:", upload id in hex -> key of the row.
+Entries are stored in the column family `node`, in the batch that writes the row. Their key is "row:" and the upload id
+in hex, and their value is the key of the row.
 """
 
 from dynafs.files.name import ROWS_PREFIX
@@ -15,9 +17,13 @@ _ROWS = ROWS_PREFIX.encode()
 
 
 def index_upload(batch: Batch, key: bytes, *, has_version: bool) -> None:
-    """Add or remove the entry of a record, if that is a row."""
+    """Add or remove the entry for the record with this key. Records other than rows are ignored.
+
+    has_version: whether the record holds a version after this batch. If not, its entry is removed.
+    """
     if key.startswith(_ROWS):
-        entry = _PREFIX + key[-2 * UPLOAD_ID_SIZE_BYTES :]
+        upload_id_hex = key[-2 * UPLOAD_ID_SIZE_BYTES :]
+        entry = _PREFIX + upload_id_hex
         if has_version:
             batch.put("node", entry, key)
         else:

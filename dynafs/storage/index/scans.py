@@ -1,4 +1,11 @@
-"""Scans of the index: pages of records, chunks, references and hints."""
+"""Reads pages of records, chunks, references, hints and Paxos promises from the index, in key order.
+
+These functions may wait for the disk. A record's key is its bucket, a NUL and its path. Listings usually read listing
+rows (column family `live`): short summaries of the records that have a file.
+
+Two idioms recur. Appending a NUL to a key gives the next possible key, so a scan from there starts after it. Sending a
+key into a scan's generator makes it skip to that key.
+"""
 
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import suppress
@@ -40,17 +47,20 @@ def list_records(
 ) -> RecordPage:
     """Return up to `limit` records of a bucket whose path starts with `prefix`, after `after`. Raises StoreCorrupt.
 
-    is_live: skip records without files, and return listing rows instead of whole records. size_bytes_max: the page ends
-    with the row that reaches this size; 0 for PAGE_SIZE_BYTES_MAX. is_brief: raise ScanTooLong rather than take long.
+    is_live: skip records without files, and return listing rows instead of whole records.
+    size_bytes_max: the page ends with the row that reaches this size; 0 for PAGE_SIZE_BYTES_MAX.
+    is_brief: raise ScanTooLong instead of waiting for the disk or skipping many deleted rows.
 
     With a delimiter, the first file under each common prefix is returned as proof that the prefix is not empty, and the
     rest is skipped. Tombstones before it are returned as well, for the comparison with other replicas, except with
     is_live.
     """
-    base = bucket.encode() + b"\0"
+    key_prefix = bucket.encode() + b"\0"
     paths = PathRange(prefix, delimiter, after, limit)
-    scan = (index.scan_briefly if is_brief else index.scan)("live" if is_live else "records", base + paths.start)
-    return _page(scan, next(scan, None), base, paths, _room_bytes(size_bytes_max), is_live=is_live)
+    family = "live" if is_live else "records"
+    start_scan = index.scan_briefly if is_brief else index.scan
+    scan = start_scan(family, key_prefix + paths.start)
+    return _read_page(scan, next(scan, None), key_prefix, paths, _room_bytes(size_bytes_max), is_live=is_live)
 
 
 def list_ranges(
@@ -62,21 +72,25 @@ def list_ranges(
     size_bytes_max: int = 0,
     is_bulk: bool = False,
 ) -> list[RecordPage]:
-    """Return a page of listing rows for each range; once they add up to size_bytes_max (see `list_records`), the
-    remaining pages are empty and not at their end. with_markers: include `marker_rows`. is_bulk: see
-    `Index.scan_in_bulk`. Raises StoreCorrupt."""
+    """Return a page of listing rows for each range. Raises StoreCorrupt.
+
+    with_markers: include deleted files that have a version history; see `marker_rows`.
+    size_bytes_max: as in `list_records`, but for all pages together. Once it is reached, the remaining pages are empty
+        and have `is_end` False.
+    is_bulk: do not fill the cache.
+    """
     pages: list[RecordPage] = []
-    base = bucket.encode() + b"\0"
+    key_prefix = bucket.encode() + b"\0"
     scan_from = partial(index.scan_in_bulk if is_bulk else index.scan, "live")
     room_bytes = _room_bytes(size_bytes_max)
     for paths in ranges:
         if room_bytes <= 0:
             page = RecordPage([], is_end=False)
         elif with_markers:
-            page = _with_markers(scan_from(MARKED + base + paths.start), base, paths, room_bytes)
+            page = _read_page_with_markers(scan_from(MARKED + key_prefix + paths.start), key_prefix, paths, room_bytes)
         else:
-            scan = scan_from(base + paths.start)
-            page = _page(scan, next(scan, None), base, paths, room_bytes, is_live=True)
+            scan = scan_from(key_prefix + paths.start)
+            page = _read_page(scan, next(scan, None), key_prefix, paths, room_bytes, is_live=True)
         room_bytes -= sum(map(_size_bytes, page.records))
         pages.append(page)
     return pages
@@ -90,47 +104,62 @@ def _size_bytes(row: ListedRecord) -> int:
     return len(row.path.encode()) + len(row.data)
 
 
-def _with_markers(scan: _Scan, base: bytes, paths: PathRange, room_bytes: int) -> RecordPage:
-    """Return a page of files and markers. One scan reads both: between two, a head could move from one to the other."""
-    markers = _page(scan, next(scan, None), MARKED + base, paths, room_bytes, is_live=True)
-    files = _page(scan, _next_row(scan, base + paths.start), base, paths, room_bytes, is_live=True)
-    first_of: dict[str, ListedRecord] = {}
-    ends = {page.records[-1].path for page in (markers, files) if page.records and not page.is_end}
+def _read_page_with_markers(scan: _Scan, key_prefix: bytes, paths: PathRange, room_bytes: int) -> RecordPage:
+    """Return a page of listing rows and marker rows, merged in path order.
+
+    One scan reads both from the same snapshot. With two scans, a file that is deleted or restored in between could be
+    missed by both.
+    """
+    markers = _read_page(scan, next(scan, None), MARKED + key_prefix, paths, room_bytes, is_live=True)
+    files = _read_page(scan, _next_row(scan, key_prefix + paths.start), key_prefix, paths, room_bytes, is_live=True)
+    # {common prefix, or path if it has none: its first row}
+    merged: dict[str, ListedRecord] = {}
+    # The merged page must end where either page was cut off, because rows of that kind are missing from there on.
+    cut_off_at = {page.records[-1].path for page in (markers, files) if page.records and not page.is_end}
     for row in sorted(markers.records + files.records):
-        if len(first_of) >= paths.limit or room_bytes <= 0:
-            return RecordPage(list(first_of.values()), is_end=False)
-        if first_of.setdefault(common_prefix(row.path, paths.prefix, paths.delimiter) or row.path, row) is row:
+        if len(merged) >= paths.limit or room_bytes <= 0:
+            return RecordPage(list(merged.values()), is_end=False)
+        entry = common_prefix(row.path, paths.prefix, paths.delimiter) or row.path
+        if entry not in merged:
+            merged[entry] = row
             room_bytes -= _size_bytes(row)
-        if row.path in ends:
+        if row.path in cut_off_at:
             break
-    return RecordPage(list(first_of.values()), markers.is_end and files.is_end)
+    return RecordPage(list(merged.values()), markers.is_end and files.is_end)
 
 
-def _page(
-    scan: _Scan, row: tuple[bytes, bytes] | None, base: bytes, paths: PathRange, room_bytes: int, *, is_live: bool
+def _read_page(
+    scan: _Scan, row: tuple[bytes, bytes] | None, key_prefix: bytes, paths: PathRange, room_bytes: int, *, is_live: bool
 ) -> RecordPage:
-    """Return the page that begins with a scan's current row. base: what precedes the path in a key."""
+    """Read one page from a scan, as described in `list_records`.
+
+    row: the row that the scan has just yielded, with which the page begins.
+    key_prefix: what precedes the path in a key.
+    room_bytes: the page ends with the row that reaches this size.
+    """
     prefix, delimiter, _, limit = paths
-    found: list[ListedRecord] = []
-    base_size = len(base)
-    last = base + prefix.encode() + LAST
+    records: list[ListedRecord] = []
+    path_offset = len(key_prefix)
+    last_key = key_prefix + prefix.encode() + LAST
     is_end = True
     with suppress(StopIteration):
-        while row is not None and row[0] <= last:
-            if len(found) >= limit or room_bytes <= 0:
+        while row is not None and row[0] <= last_key:
+            if len(records) >= limit or room_bytes <= 0:
                 is_end = False
                 break
             key, data = row
-            path = key[base_size:].decode()
-            found.append(ListedRecord(path, data))
-            room_bytes -= len(key) - base_size + len(data)
-            if delimiter and (folded := common_prefix(path, prefix, delimiter)) and (is_live or _is_file(data)):
-                row = scan.send(base + folded.encode() + LAST)
+            path = key[path_offset:].decode()
+            records.append(ListedRecord(path, data))
+            room_bytes -= len(key) - path_offset + len(data)
+            folder = common_prefix(path, prefix, delimiter) if delimiter else ""
+            if folder and (is_live or _is_file(data)):
+                # This file proves that its common prefix exists, so skip all other keys under it.
+                row = scan.send(key_prefix + folder.encode() + LAST)
             else:
                 row = next(scan)
     if is_live:
-        decode_stored("record", check_rows, [one.data for one in found])
-    return RecordPage(found, is_end)
+        decode_stored("record", check_rows, [record.data for record in records])
+    return RecordPage(records, is_end)
 
 
 def _next_row(scan: _Scan, jump: bytes | None) -> tuple[bytes, bytes] | None:
@@ -156,9 +185,10 @@ def scan_records(index: Index, after: bytes, limit: int) -> RecordScan:
 def sift_records(
     index: Index, after: bytes, limit: int, is_wanted: Callable[[bytes, bytes], bool], wanted_max: int
 ) -> SiftedRecords:
-    """Return the wanted ones of up to `limit` records after a key, `wanted_max` at most."""
+    """Examine up to `limit` records after a key, and return at most `wanted_max` that `is_wanted` accepts."""
     rows: list[tuple[bytes, bytes]] = []
-    count = size_bytes = 0
+    count = 0
+    size_bytes = 0
     for key, data in index.scan_in_bulk("records", after + b"\0" if after else b""):
         if count >= limit or len(rows) >= wanted_max or size_bytes >= PAGE_SIZE_BYTES_MAX:
             return SiftedRecords(rows, after, count)
@@ -171,20 +201,25 @@ def sift_records(
 
 
 def stored_keys(index: Index, keys: Sequence[bytes]) -> list[bytes]:
-    """Return those keys that have a record, and maybe others. One scan finds them if the keys are ascending and few
-    records lie between them."""
-    if keys and all(map(lt, keys, keys[1:])):
+    """Return those of the keys that have a record. The result may include other stored keys that lie between them.
+
+    One scan finds them if the keys are ascending and few records lie between them. Otherwise each is looked up.
+    """
+    is_ascending = all(map(lt, keys, keys[1:]))
+    if keys and is_ascending:
         last = keys[-1]
         limit = SCANNED_PER_KEY_MAX * len(keys)
         rows = takewhile(lambda row: row[0] <= last, index.scan_in_bulk("records", keys[0]))
-        if len(found := [key for key, _ in islice(rows, limit)]) < limit:
-            return found
+        scanned = [key for key, _ in islice(rows, limit)]
+        if len(scanned) < limit:
+            return scanned
     return [key for key in keys if index.get("records", key) is not None]
 
 
 def scan_chunks(index: Index, after: bytes, limit: int, before: bytes = b"") -> list[StoredChunk]:
     """Return up to `limit` chunks after an id, and before another if one is given."""
-    rows: Iterator[tuple[bytes, bytes]] = islice(index.scan_in_bulk("chunks", after + b"\0" if after else b""), limit)
+    start = after + b"\0" if after else b""
+    rows: Iterator[tuple[bytes, bytes]] = islice(index.scan_in_bulk("chunks", start), limit)
     if before:
         rows = takewhile(lambda row: row[0] < before, rows)
     places = ((chunk_id, decode_place(packed)) for chunk_id, packed in rows)
@@ -204,12 +239,12 @@ def scan_references(index: Index, after: bytes, limit: int) -> list[Reference]:
 
 def references_to(index: Index, chunk_ids: Sequence[bytes], limit: int, after: bytes = b"") -> list[Reference]:
     """Return up to `limit` references for each of these chunks, after an upload id."""
-    found: list[Reference] = []
+    references: list[Reference] = []
     for chunk_id in chunk_ids:
         first = chunk_id + after + b"\0"
         rows = takewhile(lambda row: row[0].startswith(chunk_id), index.scan("references", first))  # noqa: B023
-        found += [decode_reference(row, value) for row, value in islice(rows, limit)]
-    return found
+        references += [decode_reference(row, value) for row, value in islice(rows, limit)]
+    return references
 
 
 def scan_hints(index: Index, target: str, after: Hint | None, limit: int) -> list[Hint]:
@@ -228,6 +263,7 @@ def hint_targets(index: Index) -> list[str]:
     while row is not None:
         target = row[0].partition(b"\0")[0]
         targets.append(decode_stored("hint", bytes.decode, target))
+        # Skip the other hints of this target, whose keys all continue with a NUL.
         row = _next_row(scan, target + b"\1")
     return targets
 
@@ -238,15 +274,15 @@ def bucket_of(key: bytes) -> bytes:
 
 
 def promised_buckets(index: Index) -> set[bytes]:
-    """Return the buckets with a promise about any record, by one look at each."""
-    found: set[bytes] = set()
+    """Return the buckets in which any record has a Paxos promise. Only one row of each bucket is read."""
+    buckets: set[bytes] = set()
     scan = index.scan("node", PROMISE)
     row = next(scan, None)
     while row is not None and row[0].startswith(PROMISE):
         bucket = bucket_of(row[0][len(PROMISE) :])
-        found.add(bucket)
+        buckets.add(bucket)
         row = _next_row(scan, PROMISE + bucket + b"\1")
-    return found
+    return buckets
 
 
 def scan_promises(index: Index, after: bytes, limit: int) -> list[bytes]:

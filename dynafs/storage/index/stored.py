@@ -1,5 +1,7 @@
-"""Decoding of stored bytes. Damage is reported as StoreCorrupt, an error of this node's disk, never of a peer or
-client."""
+"""Decodes values that were read from the index, and reports those that cannot be decoded.
+
+Damage is raised as StoreCorrupt, so that it is blamed on this node's disk and never on a peer or a client.
+"""
 
 import struct
 from collections.abc import Callable
@@ -25,12 +27,16 @@ DAMAGE = (DynafsError, msgspec.MsgspecError, ValueError, TypeError, KeyError, st
 
 
 def decode_stored(what: str, decode: Callable[[Data], T], data: Data) -> T:
-    """Return the decoded bytes. what: short name of the data. Raises StoreCorrupt."""
+    """Return `decode(data)`. If the data is damaged, log that and raise StoreCorrupt.
+
+    what: a short name for the data, used in messages.
+    """
     try:
         return decode(data)
     except DAMAGE as error:
         log.error("record.corrupt", what=what, error=described(error))  # noqa: TRY400  the error contains the details
-        # A damaged record is followed by its key until it is repaired. Nothing tells when another row is.
+        # A damaged record is tracked by its key until it is repaired. Nothing reports the repair of any other row, so
+        # its warning lasts until a restart.
         if what != "record":
             cure = "check the disk and run `dynafs census`; a restart clears this warning"
             count_failure("read a row of its index", f"the stored {what} is damaged", LASTING, cure)

@@ -1,4 +1,8 @@
-"""A table file as a sequence of spans: neighbouring blocks that are brought into the page cache together."""
+"""Reads parts of a RocksDB table (SST file) into the page cache, for `read_ahead`.
+
+A table stores its rows in blocks, in key order. Its block index lists these blocks, and may itself be split into
+partitions. This module groups neighbouring blocks into spans, which are large enough to be worth one disk read.
+"""
 
 import os
 import time
@@ -31,12 +35,16 @@ class BlockSpan:
     rows: Extent
     #: the part of the block index that lists them, which RocksDB may have to read as well
     partition: Extent
+    #: the monotonic time at which the span was last read
     read_s: float = float("-inf")
 
 
 class Table:
-    """One table. Its file is not kept open, which would keep its space after a compaction. Threads that race here
-    only repeat a read. Methods raise OSError and FORMAT_ERRORS."""
+    """One table file. Its methods raise OSError and FORMAT_ERRORS.
+
+    The file is not kept open, because its space could then not be freed after a compaction. There is no lock: threads
+    that race here only repeat a read.
+    """
 
     def __init__(self, path: str, size_bytes: int, first_key: bytes, last_key: bytes) -> None:
         self._path = path
@@ -49,31 +57,49 @@ class Table:
         self._whole = BlockSpan(last_key, Extent(0, size_bytes), Extent(0, 0))
 
     def spans_from(self, key: bytes, *, may_wait: bool) -> Iterator[BlockSpan]:
-        """Yield the spans from the one with a key on. Without may_wait, raises ScanTooLong instead of reading."""
+        """Yield the spans in key order, starting with the one that may contain `key`.
+
+        may_wait: if False, raise ScanTooLong instead of reading the block index from the file.
+        """
         if self.size_bytes <= SMALL_TABLE_BYTES:
             yield self._whole
             return
-        if (outline := self._outline) is None:
-            with self._opened(may_wait=may_wait) as fd:
-                layout = read_layout(fd, self.size_bytes)
-                listed = read_index(fd, layout, layout.root) if layout.is_partitioned else []
-            outline = self._outline = layout, listed or [(self.last_key, layout.root)]
-        layout, partitions = outline
-        for _, partition in partitions[bisect_left(partitions, (key,)) :]:
-            if (spans := self._spans.get(partition)) is None:
-                with self._opened(may_wait=may_wait) as fd:
-                    spans = _grouped(read_index(fd, layout, partition), partition)
-                if len(self._spans) >= PARTITIONS_MAX:
-                    self._spans = {}
-                self._spans[partition] = spans
-            yield from spans[bisect_left(spans, key, key=by_last_key) :]
+        layout, partitions = self._outline or self._read_outline(may_wait=may_wait)
+        first_partition = bisect_left(partitions, (key,))
+        for _, partition in partitions[first_partition:]:
+            spans = self._spans.get(partition)
+            if spans is None:
+                spans = self._read_partition(layout, partition, may_wait=may_wait)
+            first_span = bisect_left(spans, key, key=by_last_key)
+            yield from spans[first_span:]
+
+    def _read_outline(self, *, may_wait: bool) -> tuple[TableLayout, list[tuple[bytes, Extent]]]:
+        """Read and cache the layout and the list of partitions. An unpartitioned block index counts as one."""
+        with self._opened(may_wait=may_wait) as fd:
+            layout = read_layout(fd, self.size_bytes)
+            partitions = [(self.last_key, layout.root)]
+            if layout.is_partitioned:
+                partitions = read_index(fd, layout, layout.root)
+        self._outline = (layout, partitions)
+        return layout, partitions
+
+    def _read_partition(self, layout: TableLayout, partition: Extent, *, may_wait: bool) -> list[BlockSpan]:
+        """Read one partition of the block index, and cache and return its spans."""
+        with self._opened(may_wait=may_wait) as fd:
+            spans = _group_into_spans(read_index(fd, layout, partition), partition)
+        if len(self._spans) >= PARTITIONS_MAX:
+            self._spans = {}
+        self._spans[partition] = spans
+        return spans
 
     def read(self, spans: Sequence[BlockSpan]) -> None:
         """Bring the bytes from the first of these spans to the last into the page cache."""
         first = spans[0]
         last = spans[-1]
+        index_range = (first.partition.start, last.partition.stop)
+        rows_range = (first.rows.start, last.rows.stop)
         with self._opened(may_wait=True) as fd:
-            for start, stop in (first.partition.start, last.partition.stop), (first.rows.start, last.rows.stop):
+            for start, stop in (index_range, rows_range):
                 for offset in range(start, min(stop, self.size_bytes), READ_BYTES_MAX):
                     os.pread(fd, min(stop - offset, READ_BYTES_MAX), offset)
         now_s = time.monotonic()
@@ -101,7 +127,8 @@ class Table:
             os.close(fd)
 
 
-def _grouped(blocks: list[tuple[bytes, Extent]], partition: Extent) -> list[BlockSpan]:
+def _group_into_spans(blocks: list[tuple[bytes, Extent]], partition: Extent) -> list[BlockSpan]:
+    """Group the blocks of a partition into spans of at least SPAN_BYTES. A shorter remainder joins the last span."""
     spans = []
     start = blocks[0][1].start
     end = blocks[-1][1].stop
