@@ -1,4 +1,8 @@
-"""The quarantine by segment. A few missing files can put millions of rows there, too many to read for each question."""
+"""Keeps a count in memory of the quarantined (damaged or lost) chunks of each segment file.
+
+The status and compaction need these counts. A few missing files can put millions of rows into the index's `quarantine`
+family, which are too many to scan each time.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -9,59 +13,80 @@ from dynafs.storage.disk import ChunkPlace, Index, decode_quarantined, is_accept
 
 
 class Held(NamedTuple):
-    """The quarantined chunks of a segment. end: an offset that none of them exceeds, and that the file once had."""
+    """A summary of the quarantined chunks of one segment.
+
+    chunks: their number.
+    end: an offset that none of them exceeds, and that the file once reached.
+    """
 
     chunks: int = 0
     end: int = 0
 
 
 class QuarantineCounts:
-    """Counted once for each opening of the index. Only the chunk lane changes the counts, and any thread reads them."""
+    """Counts the quarantine each time the index is opened, and then follows its changes.
+
+    Only the thread that commits chunks changes the counts. Any thread may read them.
+
+    counts_accepted: whether to include chunks whose damage has been accepted (`FileCheck.accept_damage`).
+    """
 
     def __init__(self, index: Index, *, counts_accepted: bool = True) -> None:
         self._index = index
         self._counts_accepted = counts_accepted
-        self._held: dict[int, Held] = {}
-        #: of the index for which the counts are exact
-        self._opening: int | None = None
-        self._catch_up()
+        self._by_segment: dict[int, Held] = {}
+        #: the value of `Index.opening` for which the counts are exact, None if they must be counted again
+        self._counted_opening: int | None = None
+        self._recount_if_stale()
 
-    def _catch_up(self) -> None:
-        if self._opening != (opening := self._index.opening):
+    def _recount_if_stale(self) -> None:
+        opening = self._index.opening
+        if self._counted_opening != opening:
             with suppress(StoreError):  # `by_segment` raises it
-                self._held = self._count()
-                self._opening = opening
+                self._by_segment = self._count()
+                self._counted_opening = opening
 
     def _count(self) -> dict[int, Held]:
         held: dict[int, Held] = {}
-        _add(held, self._places(row for _, row in self._index.scan("quarantine", b"")), 1)
+        rows = (row for _, row in self._index.scan("quarantine", b""))
+        _add(held, self._places(rows), 1)
         return held
 
     def _places(self, rows: Iterable[bytes | None]) -> Iterator[ChunkPlace]:
-        return (decode_quarantined(row) for row in rows if row and (self._counts_accepted or not is_accepted_row(row)))
+        """Yield the chunk's place for each of these quarantine rows that exists and is to be counted."""
+        for row in rows:
+            if row and (self._counts_accepted or not is_accepted_row(row)):
+                yield decode_quarantined(row)
 
     def by_segment(self) -> dict[int, Held]:
         """Return the segments with quarantined chunks. Raises StoreError."""
-        return dict(self._held) if self._opening == self._index.opening else self._count()
+        return dict(self._by_segment) if self._counted_opening == self._index.opening else self._count()
 
     @contextmanager
     def changing(self, rows: Mapping[bytes, ChunkPlace | None]) -> Iterator[None]:
-        """Follow a batch that is applied in this context. rows: {chunk id: its place in quarantine, if any, after}."""
-        self._catch_up()
-        is_exact = self._opening == self._index.opening
-        left = [*self._places(self._index.get("quarantine", one) for one in rows)] if self._held and is_exact else []
-        # Before the chunks leave the index, or compaction could take them for dead space.
-        _add(self._held, filter(None, rows.values()), 1)
+        """Update the counts for a batch that the caller applies inside this context.
+
+        rows: {chunk id: its quarantined place after the batch, None if it is not in quarantine then}
+        """
+        self._recount_if_stale()
+        is_exact = self._counted_opening == self._index.opening
+        old_places: list[ChunkPlace] = []
+        if self._by_segment and is_exact:
+            old_rows = (self._index.get("quarantine", chunk_id) for chunk_id in rows)
+            old_places = list(self._places(old_rows))
+        # Count the chunks before they leave the index, or compaction could take them for dead space.
+        _add(self._by_segment, filter(None, rows.values()), 1)
         try:
             yield
         except BaseException:
-            self._opening = None
+            self._counted_opening = None
             raise
-        _add(self._held, left, -1)
-        self._catch_up()
+        _add(self._by_segment, old_places, -1)
+        self._recount_if_stale()
 
 
 def _add(held: dict[int, Held], places: Iterable[ChunkPlace], sign: int) -> None:
+    """Add chunks to the counts of their segments, or subtract them if `sign` is -1."""
     for place in places:
         chunks, end = held.get(place.segment, (0, 0))
         if chunks + sign > 0:

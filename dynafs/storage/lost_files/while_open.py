@@ -1,4 +1,10 @@
-"""Follows segment files that someone else removes, cuts or brings back while the store is open."""
+"""Detects segment files that another program removes, truncates or restores while the store is open.
+
+Segments are the append-only files that hold chunks. Each file's size is compared with its indexed end, the offset up to
+which the index knows its contents. Chunks beyond the end of a shorter file are quarantined, so that repair replaces
+them. The additional chunks of a longer file are indexed. All changes go through the lane, the thread that commits
+chunks.
+"""
 
 import asyncio
 from collections.abc import Callable, Iterator, Mapping
@@ -39,17 +45,20 @@ class FileCheck:
         progress: DiskProgress,
         submit: Callable[[ChunkWrite], asyncio.Future[None]],
     ) -> None:
-        """submit: queues a write in the lane."""
+        """Prepare checks of a disk's segment files.
+
+        submit: queues a write in the lane.
+        """
         self._disk = disk
         self._index = disk.index
         self._files = files
         self._table = table
         self._progress = progress
         self._submit = submit
-        self._future = asyncio.get_running_loop().create_future
+        self._new_future = asyncio.get_running_loop().create_future
 
     def lost_files(self) -> list[LostFile]:
-        """See the port."""
+        """Return the missing or short files whose chunks are in quarantine. Raises StoreError."""
         quarantined = self._table.damage.by_segment()
         sizes = self._files.sizes_bytes() if quarantined else {}
         return [
@@ -59,7 +68,10 @@ class FileCheck:
         ]
 
     def damaged_chunks(self) -> int:
-        """See the port."""
+        """Return the number of quarantined chunks whose damage has not been accepted. Raises StoreError.
+
+        While there are only a few, the chunks of deleted objects are left out too.
+        """
         count = sum(held.chunks for held in self._table.damage.by_segment().values())
         # A lost file can leave millions of rows, which are too many to look up for each status.
         if not 0 < count <= EXAMINED_ROWS_MAX:
@@ -71,20 +83,24 @@ class FileCheck:
     def _is_deleted(self, chunk_id: bytes) -> bool:
         """Return whether every use of a chunk is known to have ended. Missing references prove nothing."""
         references = references_to(self._index, [chunk_id], EXAMINED_ROWS_MAX)
-        return 0 < len(references) < EXAMINED_ROWS_MAX and all(one.has_ended for one in references)
+        return 0 < len(references) < EXAMINED_ROWS_MAX and all(reference.has_ended for reference in references)
 
     def accept_damage(self, chunk_id: bytes) -> asyncio.Future[None]:
-        """See the port."""
-        return self._submit(AcceptDamage(chunk_id, self._future()))
+        """Leave a quarantined chunk out of `damaged_chunks` and `lost_files`, until it is damaged again."""
+        return self._submit(AcceptDamage(chunk_id, self._new_future()))
 
     async def check_files(self) -> None:
-        """See the port."""
+        """Quarantine the chunks of files that have gone or shrunk, and index files that have returned or grown.
+
+        Only one call may run at a time. Raises StoreError.
+        """
         self._progress.check_in_place()
         try:
-            if not (suspects := await self._disk.read(self._suspects)):
+            suspects = await self._disk.read(self._mismatched_segments)
+            if not suspects:
                 return
-            # The lane itself changes files a moment before or after the index.
-            short, grown = await self._table.between_commits(partial(self._confirm, suspects))
+            # The lane itself changes files a moment before or after the index, so look again while it is idle.
+            short, grown = await self._table.between_commits(partial(self._confirm_mismatches, suspects))
             if short:
                 await self._quarantine_beyond(short)
             for number, size_bytes in grown.items():
@@ -92,16 +108,20 @@ class FileCheck:
         except OSError as error:
             raise translate(error, "check the segment files") from error
 
-    def _suspects(self) -> list[int]:
+    def _mismatched_segments(self) -> list[int]:
+        """Return the segments whose size differs from their indexed end, possibly just because of a running commit."""
         ends = indexed_ends(self._index)
         sizes: dict[int, int] = {}
         for number in self._disk.segments.numbers():
             with suppress(FileNotFoundError):
                 sizes[number] = self._disk.segments.size_bytes(number)
-        return sorted(one for one in {*ends, *sizes} if ends.get(one, 0) != sizes.get(one, 0))
+        return sorted(number for number in {*ends, *sizes} if ends.get(number, 0) != sizes.get(number, 0))
 
-    def _confirm(self, numbers: list[int]) -> tuple[dict[int, int], dict[int, int]]:
-        """Return {segment: size} of those that have lost bytes, and of those that have gained some."""
+    def _confirm_mismatches(self, numbers: list[int]) -> tuple[dict[int, int], dict[int, int]]:
+        """Measure these segments again between two commits, and stop appending to those that are too short.
+
+        Return two mappings {segment: size}: the segments that have lost bytes, and those that have gained some.
+        """
         short = {}
         grown = {}
         for number in numbers:
@@ -115,31 +135,38 @@ class FileCheck:
         return short, grown
 
     async def _quarantine_beyond(self, sizes: Mapping[int, int]) -> None:
+        """Quarantine the chunks that end beyond the size of their file, then lower the indexed ends.
+
+        sizes: {segment: size}, measured between two commits, so that no running write explains the missing bytes.
+        """
         log.warning("store.segments_lost", segments=sorted(sizes))
         after = b""
         while page := await self._disk.read(self._places_after, after):
-            lost = [(one, place) for one, place in page if place.end > sizes.get(place.segment, place.end)]
-            await asyncio.gather(*(self._submit(Quarantine(one, self._future(), place)) for one, place in lost))
+            writes = []
+            for chunk_id, place in page:
+                if place.segment in sizes and place.end > sizes[place.segment]:
+                    writes.append(self._submit(Quarantine(chunk_id, self._new_future(), place)))
+            await asyncio.gather(*writes)
             after = page[-1][0]
         for number, size_bytes in sizes.items():
-            await self._submit(NoteEnd(b"", self._future(), number, size_bytes))
+            await self._submit(NoteEnd(b"", self._new_future(), number, size_bytes))
 
     def _places_after(self, after: bytes) -> list[tuple[bytes, ChunkPlace]]:
         rows = islice(self._index.scan_in_bulk("chunks", after + b"\0"), PAGE_ROWS)
         return [(chunk_id, decode_place(packed)) for chunk_id, packed in rows]
 
     async def _index_returned(self, number: int, end: int) -> None:
-        """Index a file where it is, which needs no room for its chunks."""
+        """Index the chunks of a file that has returned or grown. They are not copied, so they need no free space."""
         opening = self._index.opening
         count = 0
         await self._disk.read(self._files.reopen, number)
         entries = await self._disk.read(unindexed_entries, self._index, self._disk.segments, number)
         while page := await self._disk.read(_next_page, entries):
-            await self._submit(Adopt(b"", self._future(), page))
+            await self._submit(Adopt(b"", self._new_future(), page))
             count += len(page)
         if opening != self._index.opening:
             raise StoreFailed(f"the index was reopened while segment {number} was indexed")
-        await self._submit(NoteEnd(b"", self._future(), number, end))
+        await self._submit(NoteEnd(b"", self._new_future(), number, end))
         await self._table.between_commits(partial(self._table.note_returned, number, end))
         log.info("store.recovered", segment=number, entries=count, to_bytes=end)
 
