@@ -1,4 +1,8 @@
-"""A node's facts about itself: states, counters, and the ceiling of its clock."""
+"""Stores facts: small named values in which a node keeps its own state across restarts, such as counters.
+
+Facts are rows of the index's column family `node`. So is the clock ceiling, an upper bound of the times that the node's
+hybrid logical clock has issued.
+"""
 
 import asyncio
 
@@ -19,7 +23,8 @@ class FactTable:
         self._lane = lane
         self._loop = asyncio.get_running_loop()
         #: facts are read too seldom to stay in the index's cache
-        self._facts = RecentRows(disk.index)
+        self._cache = RecentRows(disk.index)
+        #: {key: its latest write}, while that write is pending
         self._unwritten_facts: dict[bytes, RowWrite] = {}
 
     def clock_ceiling(self) -> int:
@@ -32,27 +37,30 @@ class FactTable:
 
     def fact(self, name: str) -> bytes | None:
         """Return a fact about the node, such as a state or counter, None if it is not set."""
-        if (data := self._facts.get(key := name.encode())) is None:
+        key = name.encode()
+        data = self._cache.get(key)
+        if data is None:
             data = self._index.get("node", key) or b""
             if key not in self._unwritten_facts:
-                self._facts.keep(key, data)
+                self._cache.keep(key, data)
         return data or None
 
     def put_fact(self, name: str, value: bytes) -> asyncio.Future[None]:
         """Store a fact about the node."""
         write = RowWrite("node", name.encode(), value, self._loop.create_future())
-        self._facts.drop(write.key)
+        self._cache.drop(write.key)
         self._unwritten_facts[write.key] = write
         if name.startswith(PEER_POSITION_FACT):
-            # Several a second, which would take a fifth of a hard disk's time with syncs of their own.
+            # Peers report their disks' positions several times a second. A sync for each would take a fifth of a hard
+            # disk's time.
             self._lane.defer(write)
         else:
             self._lane.submit(write)
         return write.future
 
     def on_settled(self, write: RowWrite, error: Exception | None) -> None:
-        """Note the outcome of a write, if it is the latest of a fact."""
+        """Cache the value of a finished write, unless it has failed or a newer write of the same fact is pending."""
         if self._unwritten_facts.get(write.key) is write:
             del self._unwritten_facts[write.key]
             if error is None:
-                self._facts.keep(write.key, write.data)
+                self._cache.keep(write.key, write.data)

@@ -1,4 +1,7 @@
-"""The hints that a node keeps for other nodes."""
+"""Stores the hints for hinted handoff.
+
+A hint says that this node has an item (a record or a chunk) that it must still deliver to another node, the target.
+"""
 
 import asyncio
 
@@ -14,7 +17,7 @@ from dynafs.storage.records.lane import RecordLane
 
 
 class HintTable:
-    """Stores and finds hints. That of a record can also go in one batch with it: see `RecordTable.put_record`."""
+    """Stores and finds hints. `RecordTable.put_record` can also store a record and its hint in one batch."""
 
     def __init__(self, disk: Disk, lane: RecordLane) -> None:
         self._disk = disk
@@ -26,12 +29,17 @@ class HintTable:
         return self._lane.put("hints", hint_row(hint), encode_hint(hint))
 
     def remove_hint(self, hint: Hint) -> asyncio.Future[None]:
-        """Remove a hint."""
+        """Remove the hint for this target and item, even if it is newer than the given one. The item stays.
+
+        The caller must know that the item was delivered, that the hint may expire, or that the target is no longer an
+        owner and the new owners are provided for.
+        """
         return self._lane.put("hints", hint_row(hint), b"")
 
     def stored_hint(self, hint: Hint) -> Hint | None:
         """Return the hint for the same target and item, durable or not; None if there is none."""
-        value = self._index.get("hints", row := hint_row(hint))
+        row = hint_row(hint)
+        value = self._index.get("hints", row)
         return None if value is None else decode_stored("hint", lambda data: decode_hint(row, data), value)
 
     async def scan_hints(self, target: str, after: Hint | None, limit: int) -> list[Hint]:

@@ -100,7 +100,7 @@ class RecordLane:
         self.close = lane.close
 
     def put(self, family: str, key: bytes, data: bytes) -> asyncio.Future[None]:
-        """Store one row; empty data removes it."""
+        """Store one row. Empty data removes it without any check, so the caller must know that it is not needed."""
         write = RowWrite(family, key, data, self._loop.create_future())
         self.submit(write)
         return write.future
@@ -162,7 +162,7 @@ class RecordLane:
             self._index.load("live", replaced)
 
     def _note_access_keys(self, writes: Sequence[RowWrite]) -> None:
-        """Let revocations outlast the index; see `storage.revocations`."""
+        """Copy revocations of access keys out of the index, so that they survive its loss (`storage.revocations`)."""
         for write in writes:
             # Compared rather than tested for its prefix, which would be a call for every write.
             if ACCESS_KEYS <= write.key < _ACCESS_KEYS_END and write.family == "records":

@@ -1,4 +1,8 @@
-"""Reads of many records: listings, scans and counts."""
+"""Runs the queries that read many records (listings, scans and counts) without blocking the event loop.
+
+The scans themselves are in `index.scans`. Most listings read listing rows, which are short summaries of the records
+that have a file. A scan can see writes that are not synced yet, so a listing waits for those before it returns.
+"""
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
@@ -19,7 +23,8 @@ from dynafs.wire.messages.listings import PathRange
 
 #: Pages of at most this many listing rows are read in the event loop, as single records are.
 BRIEF_ROWS_MAX = 4
-#: The same for this node's clients. There the time counts towards their share, and no thread competes for the GIL.
+#: The same limit for requests of this node's own clients (`OWNER` is set). In the event loop, the time counts towards
+#: the client's fair share, and no thread competes for the GIL.
 CLIENT_ROWS_MAX = 128
 
 
@@ -27,7 +32,10 @@ class RecordQueries:
     """Reads ranges of the index, in the disk's threads unless they are very short."""
 
     def __init__(self, disk: Disk, wait_durable: Callable[[str, Iterable[str]], Awaitable[None]]) -> None:
-        """wait_durable: returns when what a scan has seen in a bucket, under some prefixes, is durable."""
+        """Prepare queries on a disk's index.
+
+        wait_durable: returns when what a scan has seen in a bucket, under the given prefixes, is durable.
+        """
         self._disk = disk
         self._index = disk.index
         self._wait_durable = wait_durable
@@ -45,13 +53,15 @@ class RecordQueries:
     ) -> RecordPage:
         """Return durable records in path order; with a delimiter, only the first file of each common prefix.
 
-        is_live: return the listing rows of records with files. size_bytes_max: as in ListRecords.
+        is_live: return the listing rows of records with files.
+        size_bytes_max: the page ends with the row that reaches this size; 0 for the default.
         """
         paths = PathRange(prefix, delimiter, after, limit)
         read = partial(list_records, self._index, bucket, *paths, is_live=is_live, size_bytes_max=size_bytes_max)
         page = None
-        if is_live and limit <= (BRIEF_ROWS_MAX if OWNER.get() is None else CLIENT_ROWS_MAX):
-            # A look whether there are any files costs as little as a look at one of them, and no thread.
+        brief_rows_max = BRIEF_ROWS_MAX if OWNER.get() is None else CLIENT_ROWS_MAX
+        if is_live and limit <= brief_rows_max:
+            # Checking whether there are any files costs as little as reading one record, so it needs no thread.
             with suppress(ScanTooLong):
                 page = read(is_brief=True)
         if page is None:
@@ -68,8 +78,11 @@ class RecordQueries:
         size_bytes_max: int = 0,
         is_bulk: bool = False,
     ) -> list[RecordPage]:
-        """Return a page of listing rows for each range. with_markers: include heads with a delete marker or a note.
-        is_bulk: for a job that reads many pages, which are not cached."""
+        """Return a page of durable listing rows for each range.
+
+        with_markers: include deleted files that have a version history; see `index.marker_rows`.
+        is_bulk: do not fill the cache, because the caller is a job that reads many pages.
+        """
         read = partial(
             list_ranges,
             self._index,
@@ -80,7 +93,7 @@ class RecordQueries:
             is_bulk=is_bulk,
         )
         pages = await self._disk.read(read)
-        await self._wait_durable(bucket, (one.prefix for one in ranges))
+        await self._wait_durable(bucket, (paths.prefix for paths in ranges))
         return pages
 
     async def scan_records(self, after: bytes, limit: int) -> RecordScan:
@@ -90,7 +103,7 @@ class RecordQueries:
     async def sift_records(
         self, after: bytes, limit: int, is_wanted: Callable[[bytes, bytes], bool], wanted_max: int
     ) -> SiftedRecords:
-        """Return the wanted ones of up to `limit` records after a key, `wanted_max` at most."""
+        """Examine up to `limit` records after a key, and return at most `wanted_max` that `is_wanted` accepts."""
         return await self._disk.read(sift_records, self._index, after, limit, is_wanted, wanted_max)
 
     def row_of_upload(self, upload_id: bytes) -> bytes | None:
