@@ -229,3 +229,10 @@ async def test_sync_that_deletes_prints_an_undo_command(client, tmp_path):
 async def test_undo_time_is_after_a_write_that_a_fast_clock_has_dated(client):
     written_ms = await client.restore_point("work") + 300
     assert (await undo_times(client, ["work"], written_ms))["work"] >= written_ms
+
+
+async def test_purge_that_is_declined_removes_nothing(client):
+    await store(client)
+    code, _, err = await typed(client, "dynafs rm --all-versions work/a/1", "n")
+    assert (code, "This cannot be undone." in err) == (1, True)
+    assert await client.get("work", "a/1")

@@ -261,3 +261,14 @@ async def test_folder_markers_follow_local_folders(cluster, own_bucket, tmp_path
     await changes("get", "-r", f"{own_bucket}/x/empty", tmp_path, url=url)
     assert ((here / "empty").is_dir(), (tmp_path / "empty").is_dir()) == (True, True)
     assert (await dynafs("sync", "--delete", f"{own_bucket}/x/empty", here, url=url))[0] == 1
+
+
+async def test_file_of_the_same_size_is_compared_with_an_md5_etag(start_s3, tmp_path: Path) -> None:
+    server = await start_s3()
+    s3 = await server.client(rights={"*": ("admin",)})
+    await s3.create_bucket(Bucket="demo")
+    for name in ("same", "changed"):
+        await s3.put_object(Bucket="demo", Key=name, Body=b"old")
+    here = make_folder(tmp_path / "here", {"same": b"old", "changed": b"new"})
+    _, out, _ = await dynafs("sync", here, "demo", "--json", "--token", TOKEN, url=server.cluster.url())
+    assert json.loads(out)["replaced"] == ["changed"]

@@ -17,7 +17,7 @@ from aiohttp import FormData
 from dynafs.api.buckets import NewBucket
 from dynafs.api.uploads import NewUpload
 from dynafs.client import DynafsClient, part_upload
-from dynafs.errors import ServerRefused, SiblingsFound
+from dynafs.errors import DynafsError, ServerRefused, SiblingsFound
 from dynafs.files import FileName
 from dynafs.files.envelope import PLAINTEXT_SIZE_BYTES as BLOCK
 from tests.cli.in_process import dynafs
@@ -246,3 +246,19 @@ async def test_client_that_already_uses_a_node_without_the_key_turns_to_another(
         await writer.upload("demo", path, tmp_path / "x")
         for _ in cluster.names:
             assert await reader.get("demo", path) == DATA
+
+
+@shares_cluster
+async def test_part_that_changes_on_its_way_fails_the_upload(client, own_bucket, local, monkeypatch):
+    put_part = client.put_part
+
+    def damaging(upload_id, number, pieces, size_bytes):
+        async def zeros():
+            async for piece in pieces():
+                yield bytes(len(piece))
+
+        return put_part(upload_id, number, zeros, size_bytes)
+
+    monkeypatch.setattr(client, "put_part", damaging)
+    with pytest.raises(DynafsError, match="changed on their way"):
+        await client.upload(own_bucket, "parts", local)

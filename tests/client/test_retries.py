@@ -100,3 +100,16 @@ async def test_a_download_goes_on_where_it_broke_off(rest: bytes) -> None:
         else:
             with pytest.raises(ContentMismatch):
                 await client.download("demo", "f", found.extend)
+
+
+async def test_a_download_takes_no_bytes_of_a_replaced_null_version() -> None:
+    half = b'HTTP/1.1 200 OK\r\nContent-Length: 6\r\nETag: "old-2"\r\nX-Dynafs-Version: v1\r\n\r\nabc'
+    other = (
+        b"HTTP/1.1 206 Partial Content\r\nContent-Range: bytes 3-5/6\r\nContent-Length: 3\r\n"
+        b'ETag: "new-2"\r\nX-Dynafs-Version: v2\r\n\r\nDEF'
+    )
+    found = bytearray()
+    async with answering(half, other) as url, DynafsClient(url, is_ring_aware=False) as client:
+        with pytest.raises(ContentMismatch, match="replaced during the download"):
+            await client.download("demo", "f", found.extend, version_id="null")
+    assert found == b"abc"

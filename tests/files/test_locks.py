@@ -1,8 +1,16 @@
-"""What repairs ask of a lock before they give up a version."""
+"""Where a lock may be stored, and what repairs ask of it before they give up a version."""
 
 import pytest
 
+from dynafs.errors import LockNotEnabled
+from dynafs.files import FileName
+from dynafs.files.history.changes import SetLegalHold
+from dynafs.files.history.fields import History
 from dynafs.files.history.locks import Lock, Retention, RetentionMode
+from dynafs.files.history.rule import Rule
+from dynafs.files.history.times import AgreedTime
+from dynafs.files.version import UNSTAMPED, Version, VersionKind
+from dynafs.files.versioning import Versioning, VersioningMode
 
 pytestmark = pytest.mark.everyday
 
@@ -19,3 +27,13 @@ def test_retention_stands_until_its_date(mode):
 def test_legal_hold_stands_while_it_is_on(hold):
     lock = Lock(legal_hold=hold)
     assert lock.is_set == lock.stands(1000) == bool(hold)
+
+
+def test_coordinator_stores_no_lock_in_a_bucket_without_object_lock():
+    """The entry node may have judged by an earlier bucket of the same name."""
+    rule = Rule(FileName("demo", "file"), None, Versioning(VersioningMode.ENABLED), AgreedTime(1000, 1000))
+    with pytest.raises(LockNotEnabled):
+        rule.add(Version(UNSTAMPED, VersionKind.FILE, history=History(lock=Lock(legal_hold=True))))
+    stored = rule.add(Version(UNSTAMPED, VersionKind.FILE)).head
+    with pytest.raises(LockNotEnabled):
+        rule.amend(stored, SetLegalHold(None, is_on=True))

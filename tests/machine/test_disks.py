@@ -1,6 +1,7 @@
 """Disks that are added, unmounted, swapped and replaced."""
 
 import asyncio
+import fcntl
 import os
 import signal
 
@@ -228,3 +229,19 @@ async def test_a_replaced_disk_is_refilled_while_an_earlier_one_is_dead(box, mou
 
     await until(is_safe, 90)
     await check_files(box)
+
+
+async def test_the_probe_does_not_end_in_the_page_cache(tmp_path, monkeypatch):
+    write = os.write
+    flags = []
+
+    def noting(descriptor, data):
+        if data == b"\n":
+            flags.append(fcntl.fcntl(descriptor, fcntl.F_GETFL))
+        return write(descriptor, data)
+
+    (tmp_path / "managed").mkdir()
+    monkeypatch.setattr(os, "write", noting)
+    probe.DiskProbe(tmp_path).poll()
+    await until(lambda: flags)
+    assert flags[0] & os.O_DSYNC

@@ -195,3 +195,30 @@ async def test_watch_outlives_errors_and_exposes_the_last_complete_pass(here, th
         file.parent.rename(tmp_path / "unmounted")
         for _ in range(2):
             await process.stdout.readuntil(b"last complete pass: 2")
+
+
+async def test_source_that_serves_another_object_than_it_has_listed(here, there, bucket):
+    async def replaced(request, forward):
+        response = await forward()
+        if request.path.endswith("/k"):
+            response.headers["ETag"] = '"another"'
+        return response
+
+    await here.create(bucket)
+    await here.write(bucket, "a")
+    async with link(here, replaced) as url:
+        assert "keeps changing" in str(await mirror(f"{url}/{bucket}", "there:", code=1))
+    assert await there.history(bucket) == ""
+
+
+async def test_target_with_etags_of_its_own_is_reported(here, there, bucket):
+    async def renamed(request, forward):
+        response = await forward()
+        if adds_version(request):
+            response.headers["ETag"] = '"another"'
+        return response
+
+    await here.create(bucket)
+    await here.write(bucket, "a")
+    async with link(there, renamed) as url:
+        assert "an ETag that the target computes differently" in str(await mirror(f"here:{bucket}", url))

@@ -96,3 +96,15 @@ async def test_retention_follows_once_the_targets_own_is_out_of_its_way(here, th
     await there.s3.put_object_retention(**at, Retention={}, BypassGovernanceRetention=True)
     assert named(await mirror(f"here:{bucket}", "there:"), "retention") == []
     assert (await there.s3.get_object_retention(**at))["Retention"] == ours
+
+
+@pytest.mark.parametrize("lock", [SHORT, {"ObjectLockLegalHoldStatus": "ON"}], ids=["retention", "hold"])
+async def test_locked_copy_of_a_purged_object_stays_under_its_delete_marker(here, there, bucket, lock):
+    for side in (here, there):
+        await side.create(bucket, locked=True)
+    await here.write(bucket, "a", key="other")
+    await mirror(f"here:{bucket}", "there:")
+    await there.write(bucket, "a-", **lock)
+    report = await mirror(f"here:{bucket}", "there:", "--delete", "--overwrite", "--force")
+    assert named(report, "kept: locked versions") == ["k"]
+    assert await there.history(bucket) == "a-"

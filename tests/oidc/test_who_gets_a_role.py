@@ -240,3 +240,18 @@ async def test_an_issuer_for_several_tenants_is_refused(site, tenant):
 async def test_a_role_by_email_at_entra_id_has_a_warning(site):
     await add_provider(site, "https://login.microsoftonline.com/0000/v2.0")
     assert "verified" in await site.run("oidc", "role", "boss", "--provider", "ci", "--match", "email=a@example.com")
+
+
+async def test_asking_for_the_role_of_others_is_refused(site):
+    await site.admin.apply_spec(
+        Spec(roles={"all": RoleSpec(match=EVERYONE), "boss": RoleSpec(match={"sub": ("boss",)})})
+    )
+    await site.session("all")
+    assert await site.refusal(site.provider.signed(), "boss") == "AccessDenied"
+
+
+async def test_user_with_too_many_roles_is_told_so(site, monkeypatch):
+    monkeypatch.setattr("dynafs.http.oidc.identities.ROLES_MAX", 1)
+    await site.admin.apply_spec(Spec(roles={name: RoleSpec(match=EVERYONE) for name in ("first", "second")}))
+    with pytest.raises(ClientError, match="2 roles match this user"):
+        await site.session()

@@ -10,6 +10,7 @@ import pytest
 from dynafs.cli.nodes.dev_settings import prepare_newcomer
 from dynafs.client import DynafsClient
 from dynafs.config import StorageSettings
+from dynafs.ports.progress import Doubt
 from dynafs.storage.checkpoints import CheckpointWriter, checkpoints_in
 from dynafs.storage.directory import DataDirectory
 from dynafs.storage.index.rocks_index import RocksIndex
@@ -193,3 +194,27 @@ def test_checkpoint_from_before_each_loss_stays_for_a_week_after_it(tmp_path) ->
             directory.renew(kept[0])
             list(writer.take(day * 86_400_000))
             assert "".join(one.generation for one in checkpoints_in(tmp_path)) == kept
+
+
+async def test_good_checkpoint_outlasts_a_restart_and_a_disk_in_doubt(make_cluster, monkeypatch) -> None:
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    data = cluster.path / "n1"
+    await cluster.start()
+    assert await take_checkpoint(cluster) == ""
+    await cluster.stop()
+    (good,) = checkpoints(data)
+    await cluster.start()
+    assert checkpoints(data) == [good]
+    with monkeypatch.context() as patch:
+        patch.setattr(cluster.nodes["n1"].store.progress, "doubt", Doubt.BEHIND)
+        await take_checkpoint(cluster)
+    assert checkpoints(data) == [good]
+
+
+async def test_no_checkpoint_is_taken_in_a_directory_that_was_exchanged(make_cluster) -> None:
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    data = cluster.path / "n1"
+    await cluster.start()
+    shutil.copytree(data.rename(cluster.path / "away"), data, ignore=shutil.ignore_patterns("*.sock"))
+    assert "replaced or unmounted" in await take_checkpoint(cluster)
+    assert checkpoints(data) == []

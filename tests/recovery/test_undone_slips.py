@@ -189,3 +189,22 @@ async def test_error_for_an_empty_state_file_leads_back(make_cluster, file):
     await start(cluster, is_split=True)
     await read_back(cluster, FILES)
     assert (await dynafs("status", url=cluster.url()))[0] == 0
+
+
+async def test_log_that_returns_without_its_end_does_not_displace_later_writes(make_cluster):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    await cluster.stop()
+    await cluster.start()
+    await store(cluster, {"last": b"the last write"})
+    await crash(cluster)
+    logs = {log: log.read_bytes() for log in cluster.path.glob("n1/index/*.log")}
+    for log in logs:
+        log.unlink()
+    await cluster.start()
+    await store(cluster, LATER)
+    await cluster.stop()
+    for log, data in logs.items():
+        log.write_bytes(data.partition(b"the last write")[0])
+    await cluster.start()
+    await read_back(cluster, LATER)

@@ -230,3 +230,10 @@ async def test_leading_spaces_count_in_prefixes(page) -> None:
     form = await client.generate_presigned_post("own", "in/${filename}")
     for key, status in ((" in/x", 403), ("\xa0in/x", 403), ("in/ x", 204)):
         assert (await send(form["url"], {**form["fields"], "key": key}))[0] == status
+
+
+async def test_field_that_comes_twice_is_refused(page) -> None:
+    _, client = page
+    form = await client.generate_presigned_post("own", "signed")
+    status, _, text = await send(form["url"], {"Key": "other", **form["fields"]})
+    assert (status, "the field key twice" in text) == (400, True)

@@ -6,15 +6,17 @@ from contextlib import closing
 
 import pytest
 
-from dynafs.errors import StoreError
+from dynafs.errors import ChunkMismatch, StoreError
 from dynafs.ports.progress import Position
 from dynafs.sim.environment.loop import run_virtually
+from dynafs.storage.directory import is_in_use
 from dynafs.storage.held_index import hold_index, release_index
 from dynafs.storage.position_file import PositionFile
 from dynafs.storage.posix_disk import PosixSegments
 from dynafs.storage.recovery import scan_segment
 from tests.storage.test_store import put
 from tests.support.disks import SimBox
+from tests.support.overtaking import overtake
 
 pytestmark = pytest.mark.everyday
 
@@ -90,3 +92,56 @@ def test_second_reference_to_a_chunk_survives_a_power_cut(seed):
         assert reference is not None
 
     run_virtually(main())
+
+
+async def test_directory_is_in_use_while_its_store_is_open(posix_box):
+    posix_box.open()
+    assert is_in_use(posix_box.path)
+    await posix_box.close()
+    assert not is_in_use(posix_box.path)
+
+
+async def test_other_bytes_under_the_id_of_a_stored_chunk_do_not_replace_it(box):
+    store = box.open()
+    chunk_id = await put(store, b"right")
+    with pytest.raises(ChunkMismatch):
+        await store.put_chunk(chunk_id, b"v" * 16, b"b\0p", b"wrong", is_verified=True)
+    assert await store.read_chunk(chunk_id) == b"right"
+
+
+async def test_two_moves_of_a_chunk_write_it_once():
+    box = SimBox()
+    store = box.open()
+    chunk_id = await put(store, b"body")
+    size_bytes = box.segment_bytes()
+    await store.close_segment(1)
+    overtake(box.disk, "read", lambda: store.move_chunks([chunk_id], 1))
+    await store.move_chunks([chunk_id], 1)
+    assert box.segment_bytes() == 2 * size_bytes
+    await box.close()
+
+
+async def test_late_report_of_damage_spares_the_copy_that_has_replaced_it():
+    box = SimBox()
+    store = box.open()
+    chunk_id = await put(store, b"body")
+    await store.close_segment(1)
+    box.flip_last_byte()
+    overtake(box.disk, "read", lambda: put(store, b"body"))
+    with pytest.raises(StoreError, match="damaged"):
+        await store.move_chunks([chunk_id], 1)
+    await put(store, b"wait for the commit")
+    assert await store.read_chunk(chunk_id) == b"body"
+    await box.close()
+
+
+async def test_no_more_records_reach_the_disk_while_its_syncs_fail():
+    box = SimBox()
+    store = box.open()
+    await store.put_fact("first", b"synced")
+    box.platter.sync_failures = 100
+    for key in (b"b\0failed", b"b\0later"):
+        with pytest.raises(StoreError):
+            await store.put_record(key, b"record")
+    box.life.end()
+    assert box.platter.index.get("records", b"b\0later") is None

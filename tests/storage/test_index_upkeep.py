@@ -114,3 +114,17 @@ def test_compaction_that_ran_out_of_space_gets_more_until_it_succeeds(index, com
     write(index)
     assert compact() < kept_bytes
     assert compact() == kept_bytes
+
+
+def test_index_is_not_reopened_while_the_disk_fails_to_sync(index, monkeypatch) -> None:
+    """Some file systems report a lack of space only then, and an attempt that fails would end reads too."""
+    monkeypatch.setattr(rocks_index, "REOPEN_EVERY_S", 0.0)
+    with monkeypatch.context() as patch:
+        patch.setattr(Rdict, "write", run_out_of_space)
+        with pytest.raises(StoreFull):
+            write(index)
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "fdatasync", run_out_of_space)
+        with pytest.raises(StoreFull, match="write to the disk"):
+            write(index)
+    write(index)

@@ -222,3 +222,15 @@ def test_export_reports_the_lost_end_of_an_older_log_that_may_be_confirmed(index
 def test_torn_log_of_a_checkpoint_is_damage(index, tmp_path):
     with pytest.raises(StoreCorrupt, match="damaged"):
         list(read_all_rows(crashed(index, tmp_path, TORN, None) / "index"))
+
+
+def test_batches_after_a_gap_stay_in_the_log_for_a_salvage(index, tmp_path):
+    for number in range(4):
+        put(index, number, BLOCK_BYTES)
+    copy = shutil.copytree(tmp_path / "index", tmp_path / "copy/index")
+    log = log_in(copy.parent)
+    data = log.read_bytes()
+    rest = data[2 * BLOCK_BYTES :]
+    log.write_bytes(data[:BLOCK_BYTES] + bytes(BLOCK_BYTES) + rest)
+    log_padding.mark_gaps(copy)
+    assert log.read_bytes().endswith(rest)

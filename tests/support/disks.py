@@ -88,8 +88,8 @@ class SimBox(StoreBox):
     def open(self) -> LocalStore:
         self.life = Life("n1", 1)
         conditions = DiskConditions(write_s=0.0001, sync_s=0.0005, read_s=0.0005)
-        disk = SimDisk(self.life, self.platter, conditions, random.Random(2))
-        self.store = LocalStore(disk, SETTINGS, lambda: 1000)
+        self.disk = SimDisk(self.life, self.platter, conditions, random.Random(2))
+        self.store = LocalStore(self.disk, SETTINGS, lambda: 1000)
         return self.store
 
     def flip_last_byte(self) -> None:

@@ -1,9 +1,12 @@
 """What the visitors of a site get."""
 
+from functools import partial
+
 from tests.contract.policies import document, statement
 from tests.s3.conftest import TOKEN
 from tests.support.encryption import turn_encryption_on
 from tests.support.local_cluster import shares_cluster
+from tests.support.overtaking import overtake
 from tests.support.websites import CONSOLE, DOCUMENTS, DOMAIN, PAGES, fetch
 
 pytestmark = shares_cluster
@@ -133,3 +136,13 @@ async def test_encrypted_files(sites, rng):
         assert (await sites.fetch(bucket, "/c"))[:2] == (403, body)
         assert (await sites.fetch(bucket, "/c", "HEAD")).status == 403
     assert (await sites.fetch(bucket, "/a", headers={"Range": "bytes=70000-"}))[:2] == (206, body[70_000:])
+
+
+async def test_page_that_becomes_secret_after_its_check_is_not_served(sites):
+    bucket = await sites.publish()
+    secret = statement("Deny", "s3:GetObject", f"{bucket}/*", StringEquals={"s3:ExistingObjectTag/class": "secret"})
+    await set_policy(sites, bucket, statement("Allow", "s3:GetObject", f"{bucket}/*"), secret)
+    assert await sites.shows(bucket, "/") == (200, "home")
+    replace = partial(sites.s3.put_object, Bucket=bucket, Key="index.html", Body=b"secret", Tagging="class=secret")
+    overtake(sites.cluster.nodes["n1"].services.gateway, "newest", replace)
+    assert await sites.shows(bucket, "/") == (403, "lost")

@@ -86,3 +86,9 @@ def test_stripe_has_the_bytes_of_pyeclib_and_needs_no_hash(size_bytes, monkeypat
     monkeypatch.setattr(erasure, "_coder", lambda: None)
     is_equal = make_stripe(CHUNK_ID, body, checksum) == stripe
     assert is_equal
+
+
+def test_library_with_another_matrix_is_refused(monkeypatch):
+    assert erasure.backend_problem() == ""
+    monkeypatch.setattr(erasure, "encode_proven", lambda *sample: encode(*sample)[::-1])
+    assert "it computes other fragments" in erasure.backend_problem()

@@ -1,15 +1,20 @@
 """A recovery of the ring that cannot save everything."""
 
+import asyncio
 import json
 import random
 import shutil
 
+import pytest
+
+from dynafs.errors import PlanOutdated
 from dynafs.files import FileName
 from dynafs.ring import file_hash
 from tests.support.lost_nodes import request, run, trust_as_advised, wait_for
 from tests.support.ports import free_port
 from tests.support.returning_nodes import PATIENT, shorten_wait_after_loss, until_records_agree
 from tests.support.stored_files import flip, read_back, store
+from tests.support.versioned_world import run_with_bucket
 
 
 async def add_node(cluster, name):
@@ -93,3 +98,14 @@ async def test_recount_after_a_recovery_survives_a_restart(cluster):
     await cluster.stop("n1")
     await cluster.launch("n1")
     await wait_for(cluster, "ls --versions demo", "3 B null latest")
+
+
+def test_recovery_needs_the_hash_of_its_plan():
+    async def check(bucket):
+        bucket.world.kill("n2", "n3")
+        await asyncio.sleep(5)
+        with pytest.raises(PlanOutdated):
+            await bucket.services.recovery.commit({}, "0" * 16)
+        assert not bucket.world.ring_state.is_recovery
+
+    run_with_bucket(check, n=1, r=1, w=1)

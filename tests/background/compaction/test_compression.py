@@ -17,6 +17,7 @@ from dynafs.storage.segments import PREALLOCATED_SIZE_BYTES
 from dynafs.wire.segments import chunk_id_of, encode_entry_header
 from tests.support import disks
 from tests.support.compression import compactor_of, run_compaction, text
+from tests.support.overtaking import precede
 from tests.support.waiting import until
 
 KIB, MIB = 1 << 10, 1 << 20
@@ -248,3 +249,20 @@ async def test_count_is_exact_while_chunks_come_and_go(box) -> None:
         await store.drop_reference(store.reference_of(chunk_id_of(gone)))
     (usage,) = await store.segment_usage()
     assert (usage.chunks, usage.stored_bytes) == (40, sum(map(len, bodies)))
+
+
+async def test_read_error_during_a_compaction_above_the_soft_mark_loses_nothing(box, monkeypatch) -> None:
+    async def misread():
+        box.flip_last_byte()
+        with pytest.raises(ChunkCorrupt):
+            await check(store, bodies[2:])
+        await until(store.pinned_segments)
+        box.flip_last_byte()
+        monkeypatch.setattr(store, "reached_mark", lambda: "soft")
+
+    store = box.open()
+    bodies = await put(store, [text(400 * KIB) for _ in range(3)])
+    precede(store, "close_segment", misread)
+    assert not (await run_compaction(store)).last_error
+    assert store.pinned_segments() == {1}
+    await check(store, bodies)

@@ -1,0 +1,36 @@
+"""Steps for tests on the simulated nodes of `versioned_world`."""
+
+import asyncio
+
+from dynafs.ring import file_hash
+from dynafs.sim.checks.history import History
+from dynafs.sim.scenarios.coded_stage import Obstacle
+from dynafs.sim.scenarios.stage import Stage
+
+
+def stage_of(bucket):
+    return Stage(bucket.world, History())
+
+
+def block(bucket, kind, *receivers):
+    """Fail one kind of request to these nodes, or to all, until the result is lifted."""
+    names = receivers or bucket.world.names
+    return Obstacle(stage_of(bucket), "fails", lambda node, request: node in names and isinstance(request, kind))
+
+
+def resume_ring(bucket):
+    for node in bucket.world.nodes.values():
+        node.services.jobs["ring"].resume()
+
+
+async def renew_ring(services):
+    """Raise the version of the ring, as each step of a change does."""
+    await services.consensus.propose(services.consensus.state.renewed())
+
+
+async def record_of(bucket, write, key):
+    """Return a record when a write has reached all its owners."""
+    await write
+    await asyncio.sleep(1)
+    owner = bucket.world.owners(file_hash(key))[0]
+    return bucket.world.nodes[owner].store.read_record(key)
