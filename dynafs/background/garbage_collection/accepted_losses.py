@@ -12,8 +12,8 @@ def is_accepted(facts: Facts, upload_id: bytes) -> bool:
 
 
 async def note_accepted(facts: Facts, upload_ids: Iterable[bytes]) -> None:
-    """Store that it was. Raises StoreError."""
-    await asyncio.gather(*(facts.put_fact(_name(one), b"1") for one in upload_ids))
+    """Record that the loss of these uploads' versions was accepted. Raises StoreError."""
+    await asyncio.gather(*(facts.put_fact(_name(upload_id), b"1") for upload_id in upload_ids))
 
 
 def _name(upload_id: bytes) -> str:

@@ -1,5 +1,9 @@
 """The backstop: only a recorded delete frees a chunk quickly, and missing records alone never empty a disk.
 
+A *reference* ties a chunk to an upload, and a delete *releases* it. One that was never released, but whose version
+cannot be found, stays in the collector's queue with a *mark*: what the scan of all manifests has found, and when. A
+*review* checks the marked references again. Orphans are *held* while any member gives a reason to keep them all.
+
 Problem: the scan proves that no record lists a chunk, but the records may be what is missing. If all nodes start once
 without their indexes, they agree that nothing is in use.
 
@@ -62,7 +66,9 @@ class Backstop:
         self._is_reviewing = False
         #: during a reclaim: an operator has given up the orphans that were marked up to this running time
         self.given_up_s = -math.inf
+        #: whether all orphans must stay; true until `judge` has found otherwise
         self._is_held = True
+        #: whether the queue may have marked references
         self._has_marks = False
         #: {member: when it has started, and whether its disk is complete}
         self._members: dict[str, tuple[int, bool]] = {}
@@ -84,16 +90,24 @@ class Backstop:
         self._needs_review = True
 
     def begin_run(self, *, has_turn: bool) -> None:
-        """Note that the collector begins to read its queue. Without a turn, a review makes it ask for one."""
+        """Note that the collector begins to read its queue.
+
+        has_turn: whether this run may scan. If not, a pending review stays pending, and makes it ask for a turn.
+        """
         self._is_reviewing = self._needs_review
-        self._needs_review &= not has_turn
+        if has_turn:
+            self._needs_review = False
 
     def is_waiting(self, entry: QueueEntry) -> bool:
         """Return whether a reference is marked, and nothing could follow from another check."""
         return self._mark_of(entry) is not None and not self._is_reviewing and not self.may_drop(entry)
 
     def may_drop(self, entry: QueueEntry) -> bool:
-        """Return whether a marked reference may go, if a check and a scan bear its mark out."""
+        """Return whether a marked reference may be removed. The caller must also have a fresh check and scan.
+
+        An orphan may go if an operator has given it up. Otherwise nothing goes while orphans are held. If they are not,
+        a reference goes if another upload uses its chunk, if other nodes own the chunk, or after `ORPHAN_GRACE_S`.
+        """
         mark = self._mark_of(entry)
         if mark is None or entry.reference is None:
             return False
@@ -109,19 +123,23 @@ class Backstop:
         return None if self._grace.first_check_s(entry) is None else mark_of(entry)
 
     async def mark(self, is_used: Mapping[QueueEntry, bool]) -> None:
-        """Store what a scan has found. An orphan keeps its first mark. Raises DynafsError."""
+        """Store what a scan has found. An orphan keeps its first mark. Raises DynafsError.
+
+        is_used: {entry of an expired reference: whether a version lists its chunk}.
+        """
         kinds: dict[QueueEntry, Kind] = {}
         orphans: dict[QueueEntry, Reference] = {}
         for entry, is_shared in is_used.items():
             mark = self._mark_of(entry)
-            if entry.reference is None or (mark is not None and is_shared == (mark.kind is Kind.SHARED)):
+            is_unchanged = mark is not None and is_shared == (mark.kind is Kind.SHARED)
+            if entry.reference is None or is_unchanged:
                 continue
             if is_shared:
                 kinds[entry] = Kind.SHARED
             else:
                 orphans[entry] = entry.reference
-        recorded = await self._recorded(sorted({one.key for one in orphans.values() if one.key}))
-        reaped_ms = await self._reaped_ms() if any(one.was_listed for one in orphans.values()) else 0
+        recorded = await self._recorded(sorted({orphan.key for orphan in orphans.values() if orphan.key}))
+        reaped_ms = await self._reaped_ms() if any(orphan.was_listed for orphan in orphans.values()) else 0
         for entry, reference in orphans.items():
             kinds[entry] = Kind.EXPLAINED if reference.key in recorded else _kind_without_record(reference, reaped_ms)
         self._has_marks = True
@@ -131,26 +149,29 @@ class Backstop:
 
     async def _recorded(self, keys: Sequence[bytes]) -> set[bytes]:
         """Return the keys under which an owner has a record, which may be a tombstone."""
-        asked: dict[str, list[tuple[bytes, bytes]]] = {}
+        rows_by_owner: dict[str, list[tuple[bytes, bytes]]] = {}
         for key in keys:
             for node in self._cluster.owners(file_hash(key)):
                 if node not in self._cluster.view.out:
-                    asked.setdefault(node, []).append((key, b""))
-        found: set[bytes] = set()
-        for node, rows in asked.items():
+                    rows_by_owner.setdefault(node, []).append((key, b""))
+        recorded: set[bytes] = set()
+        for node, rows in rows_by_owner.items():
             for start in range(0, len(rows), ROWS_MAX):
-                found.update(await differing_keys(self._cluster, node, rows[start : start + ROWS_MAX]))
-        return found
+                recorded.update(await differing_keys(self._cluster, node, rows[start : start + ROWS_MAX]))
+        return recorded
 
     async def _reaped_ms(self) -> int:
         """Return the time of the newest tombstone that a member has reaped. A restored disk does not know it."""
         reports = (await ask_about_orphans(self._cluster)).replies
-        return max((one.reaped_ms for one in reports.values()), default=0)
+        return max((report.reaped_ms for report in reports.values()), default=0)
 
     async def judge(self, queue: AsyncIterator[list[QueueEntry]]) -> None:
         """Count the orphans in the whole queue, and find out whether they are held. Raises StoreError."""
         self._is_held = True
-        count = await self._count(queue) if self.has_unchecked or self._has_marks else OrphanCount(self._store)
+        if self.has_unchecked or self._has_marks:
+            count = await self._count(queue)
+        else:
+            count = OrphanCount(self._store)
         tally = count.tally
         reports: Mapping[str, OrphanReport] = {}
         is_held = True
@@ -169,8 +190,10 @@ class Backstop:
         await self._forget_harmless_gap()
 
     async def _count(self, queue: AsyncIterator[list[QueueEntry]]) -> OrphanCount:
+        """Count the orphans in the queue, and note whether it has marked and unmarked references."""
         count = OrphanCount(self._store)
-        has_unchecked = has_marks = False
+        has_unchecked = False
+        has_marks = False
         async for page in queue:
             orphans: list[tuple[Reference, Mark]] = []
             for entry in page:
@@ -188,24 +211,28 @@ class Backstop:
         return count
 
     def _is_alarming(self, count: OrphanCount, reports: Mapping[str, OrphanReport]) -> bool:
+        """Return whether the orphans may belong to objects whose records are missing."""
         if not self._cluster.is_member:
             # Its data was copied to the members or set aside (`repair.rescue`), and no status would show its alarm.
             return False
         # New data lowers the orphans' share, and the member with the gap may leave. Neither brings a record back.
         if self.tally.is_alarming and 2 * count.tally.size_bytes >= self.tally.size_bytes:
             return True
-        if any(one.gap is Gap.LASTING for one in reports.values()):
+        if any(report.gap is Gap.LASTING for report in reports.values()):
             return True
         return count.is_suspect(is_rebuilt=self.gap.state is not Gap.NONE)
 
     def _note_members(self, reports: Mapping[str, OrphanReport]) -> None:
-        """A member that has restarted may have its real disk back."""
-        members = {node: (one.started_ms, one.is_complete) for node, one in reports.items()}
+        """Ask for a review if the members have changed: one that has restarted may have its real disk back."""
+        members = {node: (report.started_ms, report.is_complete) for node, report in reports.items()}
         self._needs_review |= bool(self._members) and members != self._members
         self._members = members
 
     async def _forget_harmless_gap(self) -> None:
-        """Otherwise the remains of a crash would raise an alarm years after a loss."""
+        """Forget an old loss of records once all members report that it has left no orphans.
+
+        Otherwise the remains of a crash would raise an alarm years after the loss.
+        """
         since_s = self.gap.since_s
         if self.gap.state not in (Gap.FILLED, Gap.LASTING):
             return
@@ -215,12 +242,16 @@ class Backstop:
         if self._grace.now_s() < due_s:
             return
         asked = await ask_about_orphans(self._cluster)
-        has_orphans = any(one.tally.chunks or one.has_unchecked for one in asked.replies.values())
+        has_orphans = any(report.tally.chunks or report.has_unchecked for report in asked.replies.values())
         if not (has_orphans or asked.failures or self._cluster.view.out) and self.gap.since_s == since_s:
             self.gap.forget()
 
 
 def _kind_without_record(reference: Reference, reaped_ms: int) -> Kind:
+    """Classify an orphan whose object has no record on any owner.
+
+    reaped_ms: the time of the newest tombstone that any member has removed.
+    """
     if reference.is_released:
         return Kind.FOUND
     # After a long absence, the tombstones of the missed deletes are reaped before their chunks are looked at.

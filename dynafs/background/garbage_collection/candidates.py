@@ -1,4 +1,8 @@
-"""The chunks that one manifest scan is asked about, in 17 bytes each."""
+"""A compact set of the chunks that the collector wants to remove, in 17 bytes each.
+
+A scan of all manifests then flags those that a version still lists. There may be a million candidates, so their ids are
+cut to eight bytes, and kept in parallel arrays for binary search.
+"""
 
 from array import array
 from bisect import bisect_left, bisect_right
@@ -41,9 +45,13 @@ class Candidates:
         return {partition_of(bytes((*head, 0, 0)), partition_count) for head in self._heads}
 
     def may_be_among(self, ids: bytes) -> bool:
-        """Return False if these concatenated ids certainly include no candidate. With few candidates, this rules out
-        nearly every manifest without a loop in Python."""
-        return not self._heads.isdisjoint(zip(ids[::CHUNK_ID_SIZE_BYTES], ids[1::CHUNK_ID_SIZE_BYTES], strict=False))
+        """Return False if these concatenated ids certainly include no candidate.
+
+        With few candidates, this rules out nearly every manifest without a loop in Python.
+        """
+        first_bytes = ids[::CHUNK_ID_SIZE_BYTES]
+        second_bytes = ids[1::CHUNK_ID_SIZE_BYTES]
+        return not self._heads.isdisjoint(zip(first_bytes, second_bytes, strict=False))
 
     def note_use(self, chunk_id: bytes) -> bool:
         """Note that a version lists a chunk; return whether that is a candidate."""
@@ -54,15 +62,16 @@ class Candidates:
 
     def __contains__(self, reference: Reference) -> bool:
         """Return whether a reference was added."""
-        return any(self._uploads[at] == _prefix(reference.upload_id) for at in self._places(reference.chunk_id))
+        return any(self._uploads[place] == _prefix(reference.upload_id) for place in self._places(reference.chunk_id))
 
     def is_used(self, chunk_id: bytes) -> bool:
         """Return whether a use of a candidate's chunk was noted."""
         places = self._places(chunk_id)
         assert places, "the scan was not asked about this chunk"
-        return any(self._is_used[at] for at in places)
+        return any(self._is_used[place] for place in places)
 
     def _places(self, chunk_id: bytes) -> range:
+        """Return the array indexes of the references to a chunk."""
         chunks = self._chunks
         chunk = _prefix(chunk_id)
         first = bisect_left(chunks, chunk)

@@ -1,4 +1,7 @@
-"""The backlog of collection: how much deleted data waits on one node, for whom, and for how long."""
+"""Reports how much deleted data awaits garbage collection on one node, which members hold it up, and for how long.
+
+Such data normally waits for a grace period. A *reclaim* frees it early, on request or on a full disk.
+"""
 
 from collections.abc import Callable
 
@@ -27,7 +30,7 @@ class DeletedBacklog:
 
     @property
     def size_bytes(self) -> int:
-        """What its chunks take in the segments."""
+        """The disk space that the chunks of deleted objects take."""
         return self._store.deleted_bytes()
 
     @property
@@ -37,12 +40,12 @@ class DeletedBacklog:
 
     @property
     def awaited(self) -> list[str]:
-        """The members without which nothing is collected, and that are down."""
+        """The members that are down, and that collection has to wait for."""
         return sorted(node for node in self._cluster.required if not self._cluster.is_up(node))
 
     @property
     def left_s(self) -> float | None:
-        """About the running time until all of it is collected without a reclaim; None while that cannot happen."""
+        """The estimated time until all deleted data is collected without a reclaim; None if collection is blocked."""
         if self.awaited or self._job.status.is_paused:
             return None
         limits = self._cluster.limits

@@ -1,4 +1,7 @@
-"""The grace between the two checks of a reference, and the clearance that can stand in for it.
+"""The grace period of garbage collection.
+
+A *reference* ties a chunk to an upload. It expires when two checks, a grace period apart, find no version of that
+upload. The wait lets transfers in flight end. A *clearance* replaces it: all members confirm that theirs have ended.
 
 Problem: a wall clock can jump, and a monotonic one starts anew with each process. By that alone, a node that is never
 on for a whole grace would free nothing.
@@ -30,14 +33,20 @@ LONG_WAIT_STEP_S = 1800.0
 
 
 class Clearance(NamedTuple):
-    """All members have confirmed that what was in flight at a running time has ended, except for these uploads."""
+    """The confirmation of all members that their transfers in flight have ended.
+
+    at_s: the running time up to which it covers first checks.
+    pinned: the ids of the uploads that are excepted, because a transfer still needs their chunks.
+    """
 
     at_s: float
     pinned: Container[bytes]
 
     def covers(self, reference: Reference, first_check_s: float) -> bool:
-        """Return whether a reference needs no grace. An upload that has not ended may be at a node outside the ring,
-        which was not asked."""
+        """Return whether a reference needs no grace.
+
+        An upload that has not ended is never covered: it may be at a node outside the ring, which was not asked.
+        """
         return reference.has_ended and first_check_s <= self.at_s and reference.upload_id not in self.pinned
 
 
@@ -48,9 +57,11 @@ class Grace:
         self._store = store
         self._clock = clock
         self._limits = limits
+        #: identifies this count of running time in the notes
         self._token = clock.random_bytes(_TOKEN_SIZE_BYTES)
         self._stored_s = 0.0
-        if len(fact := store.fact(RUNNING_TIME_FACT) or b"") == _FACT.size:
+        fact = store.fact(RUNNING_TIME_FACT) or b""
+        if len(fact) == _FACT.size:
             self._token, self._stored_s = _FACT.unpack(fact)
         self._offset_s = self._stored_s - clock.monotonic_s()
         #: the latest first check that this process has made or seen
@@ -60,11 +71,11 @@ class Grace:
         self.clearance: Clearance | None = None
 
     def now_s(self) -> float:
-        """Return the running time."""
+        """Return the running time: the seconds for which this node has run, added up across restarts."""
         return self._clock.monotonic_s() + self._offset_s
 
     def begin(self, reference: Reference) -> bytes:
-        """Return the note of a first check that has just found no version."""
+        """Start the grace of a reference whose first check found no version; return the note for its queue entry."""
         self._latest_check_s = self.now_s()
         return _NOTE.pack(self._token, reference.since_ms, self._latest_check_s)
 
@@ -89,7 +100,7 @@ class Grace:
 
     @property
     def left_s(self) -> float:
-        """The time until the grace of all released references is over that have had their first check."""
+        """The time until the last grace ends that has begun for a released reference."""
         return max(self._latest_check_s + self._limits.grace_s - self.now_s(), 0.0)
 
     def count_until(self, end_s: float) -> None:
@@ -100,7 +111,8 @@ class Grace:
         """Store the running time, unless no grace would gain by it: an idle disk may sleep."""
         now_s = self.now_s()
         is_step_due = self._stored_s < min(self._long_wait_end_s, now_s - LONG_WAIT_STEP_S)
-        if is_step_due or self._stored_s < self._latest_check_s + self._limits.unreleased_grace_s:
+        is_grace_running = self._stored_s < self._latest_check_s + self._limits.unreleased_grace_s
+        if is_step_due or is_grace_running:
             with suppress(StoreError):  # graces are then longer after a restart
                 await self._store.put_fact(RUNNING_TIME_FACT, _FACT.pack(self._token, now_s))
                 self._stored_s = now_s

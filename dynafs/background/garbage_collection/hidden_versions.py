@@ -1,7 +1,8 @@
-"""Which references may belong to an acknowledged version that only a member which is out has?
+"""Protects the chunks of versions that only an absent member may know of.
 
-In most buckets none: a write needs more owners than can be out. But one owner may be enough for a bucket's writes, or
-any one node. Such a version can return with its member, so its chunks stay.
+Garbage collection does not ask a member that is *out*, which the cluster has stopped waiting for. In most buckets that
+is safe, since a write needs more owners than can be out. But one owner may be enough for a bucket's writes, or any one
+node. Such a *hidden* version can return with its member, so the references to its chunks must stay.
 """
 
 from collections.abc import Collection, Sequence
@@ -20,7 +21,7 @@ READS_AT_ONCE = 32
 
 
 class HiddenVersions:
-    """Judges references for which no member that is in has a version."""
+    """Judges the chunk references for which the remaining members have no version."""
 
     def __init__(self, cluster: Cluster, buckets: Buckets, records: ReplicatedRecords) -> None:
         self._cluster = cluster
@@ -28,17 +29,17 @@ class HiddenVersions:
         self._records = records
 
     async def among(self, references: Sequence[Reference], out: Collection[str], job: Job) -> list[Reference]:
-        """Return those that must not expire while these members are out, and note in the job why."""
+        """Return the references that must not expire while the members `out` are absent, and note in the job why."""
         by_bucket: dict[str, list[Reference]] = {}
-        for one in references:
-            by_bucket.setdefault(FileName.from_key(one.key).bucket, []).append(one)
+        for reference in references:
+            by_bucket.setdefault(FileName.from_key(reference.key).bucket, []).append(reference)
         kept: list[Reference] = []
-        for bucket, some in by_bucket.items():
+        for bucket, in_bucket in by_bucket.items():
             try:
-                hidden = await self._of_one_bucket(some)
+                hidden = await self._of_one_bucket(in_bucket)
             except DynafsError as error:
                 job.note(error)
-                kept += some
+                kept += in_bucket
                 continue
             if hidden:
                 job.note(PeerUnreachable(min(out), f"it may have the only record of an object in bucket {bucket}"))
@@ -46,20 +47,23 @@ class HiddenVersions:
         return kept
 
     async def _of_one_bucket(self, references: list[Reference]) -> list[Reference]:
+        """Return those references of one bucket that may belong to a hidden version. Raises DynafsError."""
         try:
             quorum = await self._buckets.quorum_of(FileName.from_key(references[0].key))
         except NotFound:
             return []
         if not quorum.may_hide_writes(self._buckets.own_quorum, self._cluster.view.n):
-            await self._repair({one.key for one in references})
+            await self._repair({reference.key for reference in references})
             return []
         # An owner has seen the version replaced. In a strong bucket, it may have moved to a row instead.
-        return [one for one in references if not (one.is_released and quorum.is_available)]
+        return [reference for reference in references if not (reference.is_released and quorum.is_available)]
 
     async def _repair(self, keys: set[bytes]) -> None:
-        """Bring the records of an owner that is out to a quorum without it: once the chunks are gone, its copy no
-        longer counts."""
+        """Read-repair the records that have an absent owner, so that they reach a quorum without it.
+
+        Once the chunks are gone, that owner's copy no longer counts.
+        """
         view = self._cluster.view
-        short = [key for key in sorted(keys) if not view.out.isdisjoint(view.owners(file_hash(key)))]
-        reads = (self._records.read(key, self._buckets.own_quorum) for key in short)
-        await gather_bounded(reads, min(len(short), READS_AT_ONCE))
+        affected_keys = [key for key in sorted(keys) if not view.out.isdisjoint(view.owners(file_hash(key)))]
+        reads = (self._records.read(key, self._buckets.own_quorum) for key in affected_keys)
+        await gather_bounded(reads, min(len(affected_keys), READS_AT_ONCE))

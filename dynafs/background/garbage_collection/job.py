@@ -1,5 +1,8 @@
 """Garbage collection: removes chunks that no version uses any more.
 
+A *reference* is stored beside a chunk, and names an upload that uses it. A delete or overwrite *releases* the
+reference, and to *confirm* it is to renew its time. A chunk is *misplaced* if the ring assigns it to other nodes.
+
 Problem: the space of overwritten, deleted and abandoned contents must be freed. But removing a chunk too early loses
 data, and a node that does not find a use for a chunk may be stale, may have an empty disk, or may ask too early.
 
@@ -112,8 +115,10 @@ class GarbageCollector:
         self.backlog.on_changed()
 
     async def run_at_once(self, clearance: Clearance | None = None) -> None:
-        """Make all first checks, and remove what a clearance covers. For one caller at a time. Raises StoreFailed with
-        the cause if some of that was left out."""
+        """Make all first checks now, and remove what a clearance covers.
+
+        Only one caller may wait here at a time. Raises StoreFailed with the cause if some of the work was left out.
+        """
         self._is_ordered = True
         self._clearance = clearance
         self._schedule.end_wait()
@@ -132,7 +137,10 @@ class GarbageCollector:
             self.backlog.on_changed()
 
     async def _collect(self, job: Job, *, is_thorough: bool) -> None:
-        """is_thorough: an operator has started this job, so it waits for no schedule."""
+        """Go through the queue once: check its references, remove the expired ones, and schedule what has to follow.
+
+        is_thorough: whether an operator has started this run, so that it waits for no schedule.
+        """
         dropped_before = job.status.mended
         if is_thorough or self._sweep.is_due():
             self.backstop.ask_for_review()
@@ -141,24 +149,25 @@ class GarbageCollector:
             except DynafsError as error:
                 job.note(error)
         # A second check frees nothing without a scan, so both wait for their turn.
-        has_turn = may_expire = self._schedule.take_turn() or is_thorough or self.grace.clearance is not None
+        has_turn = self._schedule.take_turn() or is_thorough or self.grace.clearance is not None
+        may_expire = has_turn
         self.backlog.has_unchecked = False
         self.backstop.begin_run(has_turn=has_turn)
         self._handoff.strays.begin_count()
         candidates = Candidates()
+        # The candidates come from the rows of the queue after `start`, up to `end`.
         start = b""
         end = b""
         needs_turn = False
         async for page in self._queue(b""):
             due = await self._triage(page)
             if not needs_turn and not has_turn:
-                needs_turn = any(self.grace.is_over(*one) for one in self._answerable(due).items())
+                needs_turn = self._awaits_second_check(due)
             expired = await self._check(due, may_expire=may_expire)
-            assert all(due[one] is not None for one in expired), "a reference would expire at its first check"
-            last = await self._drop_all([one for one in expired if one.has_ended], keeps_last=True)
-            # The others stay even beside another reference, whose delete would otherwise take the chunk along.
-            for one in sorted([*last, *(one for one in expired if not one.has_ended)]):
-                candidates.add(one)
+            assert all(due[reference] is not None for reference in expired), (
+                "a reference would expire at its first check"
+            )
+            await self._drop_or_nominate(expired, candidates)
             job.status.items += len(page)
             end = page[-1].row
             if len(candidates) >= DEAD_MAX:
@@ -176,6 +185,23 @@ class GarbageCollector:
         if end:
             job.run_soon(self._limits.grace_s)
 
+    def _awaits_second_check(self, due: dict[Reference, float | None]) -> bool:
+        """Return whether the grace is over for a reference that could be checked now."""
+        answerable = self._answerable(due)
+        return any(self.grace.is_over(reference, first_check_s) for reference, first_check_s in answerable.items())
+
+    async def _drop_or_nominate(self, expired: Sequence[Reference], candidates: Candidates) -> None:
+        """Remove the expired references that need no scan, and add the others to the candidates.
+
+        A reference needs none if a delete has released it and its chunk has another one, so no chunk is removed here.
+        """
+        ended = [reference for reference in expired if reference.has_ended]
+        last_of_their_chunks = await self._drop_all(ended, keeps_last=True)
+        # These stay even beside another reference, whose delete would otherwise take the chunk along.
+        not_ended = [reference for reference in expired if not reference.has_ended]
+        for reference in sorted(last_of_their_chunks + not_ended):
+            candidates.add(reference)
+
     async def _queue(self, after: bytes) -> AsyncIterator[list[QueueEntry]]:
         while page := await self._store.scan_queue(after, PAGE_REFERENCES):
             await self.job.step()
@@ -183,57 +209,73 @@ class GarbageCollector:
             after = page[-1].row
 
     async def _triage(self, page: Sequence[QueueEntry]) -> dict[Reference, float | None]:
-        """Return {reference that is due: the time of its first check}. Hint the misplaced ones among the others, and
-        take the rest off the queue."""
+        """Return {reference that is due for a check: the time of its first check, if it has had one}.
+
+        Of the other references, the misplaced ones get hints, and the rest leave the queue.
+        """
         due: dict[Reference, float | None] = {}
         misplaced: list[Reference] = []
         done: list[QueueEntry] = []
         now_ms = self._clock.wall_ms()
         for entry in page:
             await self.job.turn.give_way()
-            one = entry.reference
-            if one is not None and not is_within(one, now_ms, self._age_ms):
-                self.backstop.has_unchecked |= not one.has_ended
+            reference = entry.reference
+            if reference is not None and not is_within(reference, now_ms, self._age_ms):
+                self.backstop.has_unchecked |= not reference.has_ended
                 if not self.backstop.is_waiting(entry):
-                    due[one] = self.grace.first_check_s(entry)
-            elif one is not None and self._cluster.me not in self._cluster.owners(one.chunk_id):
-                misplaced.append(one)
+                    due[reference] = self.grace.first_check_s(entry)
+            elif reference is not None and self._cluster.me not in self._cluster.owners(reference.chunk_id):
+                misplaced.append(reference)
             else:
                 done.append(entry._replace(note=None))
         if done:
             await self._gather([self._store.update_queue(done)])
         if misplaced:
-            await self._gather([self._handoff.strays.count(one.chunk_id for one in misplaced)])
+            await self._gather([self._handoff.strays.count(reference.chunk_id for reference in misplaced)])
             await self._hint_misplaced(misplaced)
         return due
 
     async def _check(self, due: dict[Reference, float | None], *, may_expire: bool) -> list[Reference]:
-        """Check references that are due: confirm those in use, return those found unused twice."""
+        """Ask all nodes that may hold their records about these references; return those found unused twice.
+
+        References in use are confirmed, and those found unused for the first time begin their grace.
+
+        due: see `_triage`.
+        may_expire: whether to make second checks too.
+        """
         # Nothing could follow from a check during the grace.
-        due = {one: at_s for one, at_s in due.items() if at_s is None or (may_expire and self.grace.is_over(one, at_s))}
-        if not (due := self._answerable(due)):
+        due = {
+            reference: checked_s
+            for reference, checked_s in due.items()
+            if checked_s is None or (may_expire and self.grace.is_over(reference, checked_s))
+        }
+        due = self._answerable(due)
+        if not due:
             return []
         known = await self._look_up(due)
         expired: list[Reference] = []
         in_use: list[Reference] = []
         notes: dict[Reference, bytes] = {}
-        for one, first_check_s in due.items():
+        for reference, first_check_s in due.items():
             await self.job.turn.give_way()
-            if (one.key, one.upload_id) in known.unsure:
+            if (reference.key, reference.upload_id) in known.unsure:
                 continue
-            if known.stored_on[one.key, one.upload_id]:
-                in_use.append(one)
+            if known.stored_on[reference.key, reference.upload_id]:
+                in_use.append(reference)
             elif first_check_s is None:
-                notes[one] = self.grace.begin(one)
+                notes[reference] = self.grace.begin(reference)
             else:
-                expired.append(one)
-        notes |= {one: b"" for one in in_use if due[one] is not None}
+                expired.append(reference)
+        notes |= {reference: b"" for reference in in_use if due[reference] is not None}
         if notes:
-            entries = [QueueEntry(one.chunk_id + one.upload_id, one, note) for one, note in notes.items()]
+            entries = [
+                QueueEntry(reference.chunk_id + reference.upload_id, reference, note)
+                for reference, note in notes.items()
+            ]
             await self._gather([self._store.update_queue(entries)])
-        settled = [one for one in in_use if self._is_settled(one, known)]
+        settled = [reference for reference in in_use if self._is_settled(reference, known)]
         await self._gather(map(self._keep, settled))
-        await self._recheck([one for one in settled if one.is_released])
+        await self._recheck([reference for reference in settled if reference.is_released])
         return expired
 
     async def _recheck(self, confirmed: Sequence[Reference]) -> None:
@@ -243,19 +285,25 @@ class GarbageCollector:
         old. A release is sent only after an owner has dropped the version, which a later lookup shows.
         """
         known = await self._look_up(confirmed)
-        unsettled = (one for one in confirmed if not self._is_settled(one, known))
+        unsettled = (reference for reference in confirmed if not self._is_settled(reference, known))
         release = self._store.release_reference
-        await self._gather(release(one.chunk_id, one.upload_id, is_guess=not one.has_ended) for one in unsettled)
+        await self._gather(
+            release(reference.chunk_id, reference.upload_id, is_guess=not reference.has_ended)
+            for reference in unsettled
+        )
 
     async def _look_up(self, references: Iterable[Reference]) -> Found:
+        """Find the nodes that store the references' versions. One that an absent member may have counts as unsure."""
         view = self._cluster.view
         asked = list(references)
         known = await self._uploads.find(
-            ((one.key, one.upload_id) for one in asked), self._cluster.owners_and_fallbacks
+            ((reference.key, reference.upload_id) for reference in asked), self._cluster.owners_and_fallbacks
         )
         if out := view.out | self._cluster.view.out:
-            unheld = [one for one in asked if not known.stored_on[one.key, one.upload_id]]
-            known.unsure.update((one.key, one.upload_id) for one in await self._hidden.among(unheld, out, self.job))
+            unheld = [reference for reference in asked if not known.stored_on[reference.key, reference.upload_id]]
+            known.unsure.update(
+                (reference.key, reference.upload_id) for reference in await self._hidden.among(unheld, out, self.job)
+            )
         return known
 
     def _answerable(self, due: dict[Reference, float | None]) -> dict[Reference, float | None]:
@@ -263,15 +311,21 @@ class GarbageCollector:
         down = {node for node in self._cluster.view.required if not self._cluster.is_up(node)}
         if not down:
             return due
-        needed = {one: down.intersection(self._cluster.owners_and_fallbacks(file_hash(one.key))) for one in due}
+        needed = {
+            reference: down.intersection(self._cluster.owners_and_fallbacks(file_hash(reference.key)))
+            for reference in due
+        }
         if awaited := set().union(*needed.values()):
             self.job.note(PeerUnreachable(min(awaited), "collection waits for it"))
-        return {one: at_s for one, at_s in due.items() if not needed[one]}
+        return {reference: checked_s for reference, checked_s in due.items() if not needed[reference]}
 
     async def _remove_unused(self, candidates: Candidates, start: bytes, end: bytes) -> bool:
-        """Remove the candidates' chunks, unless a version lists them; return whether the scan was complete.
+        """Scan all manifests, and remove the candidates' chunks that none lists; return whether the scan was complete.
 
-        start, end: their part of the queue.
+        Nothing is removed unless every member that is not out has read all its records. The caller must have found each
+        candidate unused in two checks, with a grace or a clearance between them.
+
+        start, end: the candidates' part of the queue.
         """
         if not self.job.is_requested:
             await self._schedule.wait_to_ask()
@@ -284,11 +338,24 @@ class GarbageCollector:
             self.job.note(error)
             return False
         self._schedule.note_work("collector", began_s)
+        if await self._drop_or_mark(candidates, start, end):
+            await self._drop_marked(candidates, start, end)
+        return True
+
+    async def _drop_or_mark(self, candidates: Candidates, start: bytes, end: bytes) -> bool:
+        """After a complete scan, remove the candidates that a delete has released. The backstop marks the others.
+
+        Returns whether there were such others, and all of them are marked.
+        """
         has_marked = False
         is_complete = True
         async for expired in self._still_expired(candidates, start, end):
-            await self._drop_scanned([one for one in expired if one.has_ended], candidates)
-            is_used = {entry: candidates.is_used(one.chunk_id) for one, entry in expired.items() if not one.has_ended}
+            await self._drop_scanned([reference for reference in expired if reference.has_ended], candidates)
+            is_used = {
+                entry: candidates.is_used(reference.chunk_id)
+                for reference, entry in expired.items()
+                if not reference.has_ended
+            }
             if is_used and is_complete:
                 has_marked = True
                 try:
@@ -297,26 +364,38 @@ class GarbageCollector:
                     # Deleted data must still go, since a full disk may be the cause.
                     self.job.note(error)
                     is_complete = False
-        if has_marked and is_complete:
-            await self.backstop.judge(self._queue(b""))
-            async for expired in self._still_expired(candidates, start, end):
-                await self._drop_scanned([one for one in expired if self.backstop.may_drop(expired[one])], candidates)
-        return True
+        return has_marked and is_complete
+
+    async def _drop_marked(self, candidates: Candidates, start: bytes, end: bytes) -> None:
+        """After a complete scan, remove the marked candidates that the backstop lets go by a new count of orphans."""
+        await self.backstop.judge(self._queue(b""))
+        async for expired in self._still_expired(candidates, start, end):
+            permitted = [reference for reference, entry in expired.items() if self.backstop.may_drop(entry)]
+            await self._drop_scanned(permitted, candidates)
 
     async def _still_expired(
         self, candidates: Candidates, start: bytes, end: bytes
     ) -> AsyncIterator[dict[Reference, QueueEntry]]:
         """Yield the candidates by pages. One that was confirmed or released again meanwhile has no valid note."""
         async for page in self._queue(start):
-            entries = {one.reference: one for one in page if one.reference and one.reference in candidates}
-            yield {one: at for one, at in entries.items() if self.grace.is_over(one, self.grace.first_check_s(at))}
+            expired: dict[Reference, QueueEntry] = {}
+            for entry in page:
+                reference = entry.reference
+                if reference is None or reference not in candidates:
+                    continue
+                if self.grace.is_over(reference, self.grace.first_check_s(entry)):
+                    expired[reference] = entry
+            yield expired
             if page[-1].row >= end:
                 break
 
     async def _drop_scanned(self, expired: Sequence[Reference], candidates: Candidates) -> None:
-        await self._drop_all([one for one in expired if not candidates.is_used(one.chunk_id)], keeps_last=False)
-        # Now, beside the reference that the scan has restored: a handoff may remove that before the next run.
-        await self._drop_all([one for one in expired if candidates.is_used(one.chunk_id)], keeps_last=True)
+        """Remove expired references. A chunk goes with its last one only if the caller's complete scan found no use."""
+        unused = [reference for reference in expired if not candidates.is_used(reference.chunk_id)]
+        await self._drop_all(unused, keeps_last=False)
+        # These go now, beside the reference that the scan has restored: a handoff may remove that before the next run.
+        used = [reference for reference in expired if candidates.is_used(reference.chunk_id)]
+        await self._drop_all(used, keeps_last=True)
 
     async def _hint_misplaced(self, misplaced: list[Reference]) -> None:
         """Hint chunks that belong to other nodes since the ring changed, before their references are due.
@@ -327,31 +406,35 @@ class GarbageCollector:
         known = await self._look_up(misplaced)
         now_ms = self._clock.wall_ms()
         grace_ms = 1000 * self._limits.unreleased_grace_s
-        for one in misplaced:
-            upload = one.key, one.upload_id
+        for reference in misplaced:
+            upload = reference.key, reference.upload_id
             try:
-                if self._is_settled(one, known):
-                    await self._keep(one)
-                elif not (known.stored_on[upload] or upload in known.unsure or is_within(one, now_ms, grace_ms)):
-                    await self._store.release_reference(one.chunk_id, one.upload_id, is_guess=True)
+                if self._is_settled(reference, known):
+                    await self._keep(reference)
+                elif not (known.stored_on[upload] or upload in known.unsure or is_within(reference, now_ms, grace_ms)):
+                    await self._store.release_reference(reference.chunk_id, reference.upload_id, is_guess=True)
             except DynafsError as error:
                 self.job.note(error)
 
     async def _drop_all(self, expired: Sequence[Reference], *, keeps_last: bool) -> list[Reference]:
-        """Remove references; return those that are still stored unchanged."""
-        await self._gather(self._store.drop_reference(one, keeps_last=keeps_last) for one in expired)
+        """Remove references that have expired; return those that are still stored unchanged.
+
+        keeps_last: whether to spare a chunk's last reference, and so the chunk. A caller may pass False only after a
+            complete scan has found no version that lists the chunk.
+        """
+        await self._gather(self._store.drop_reference(reference, keeps_last=keeps_last) for reference in expired)
         stored: dict[Reference, Reference | None] = {}
-        for one in expired:
+        for reference in expired:
             await self.job.turn.give_way()
-            stored[one] = self._store.reference(one.chunk_id, one.upload_id)
-        dropped = [one.chunk_id for one, now in stored.items() if now is None]
+            stored[reference] = self._store.reference(reference.chunk_id, reference.upload_id)
+        dropped = [reference.chunk_id for reference, current in stored.items() if current is None]
         self.job.status.mended += len(dropped)
         for chunk_id in dict.fromkeys(dropped):
             await self.job.turn.give_way()
             if self._store.chunk_state(chunk_id) == "missing":
                 metrics.chunks_collected.inc()
                 log.debug("chunk.collected", chunk=chunk_id.hex())
-        return [one for one, now in stored.items() if now == one]
+        return [reference for reference, current in stored.items() if current == reference]
 
     async def _gather(self, steps: Iterable[Awaitable[None]]) -> None:
         """Run steps together, so that one sync serves all of them, and note those that fail."""

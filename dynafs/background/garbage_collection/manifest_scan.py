@@ -1,5 +1,9 @@
 """The manifest scan: proves that chunks are unused, from the records of all nodes.
 
+A *manifest* is a version's list of chunk ids, and a *use* is a part of that list. A *reference* is stored beside a
+chunk, and names an upload that uses it. The *candidates* are the chunks that the collector wants to remove. Each member
+has a *handoff token*, which changes when it restarts or hands a record to another node.
+
 Problem: a copy of a chunk may lack references. Read repair and handoff bring only one, a transfer can be interrupted, a
 rebuilt index has one per chunk, a disk may be rolled back, and an owner may have been down while an upload reused the
 chunk. After a few such events no owner has the reference of a live file.
@@ -72,26 +76,26 @@ class ManifestScan:
         """Note the candidates that a version on any member lists. Raises DynafsError if the scan is incomplete."""
         view = self._cluster.view
         missing: list[Reference] = []
-        count = 0
-        repaired = self._owned_partitions(view) if self._is_first else set()
+        examined = 0
+        partitions_to_repair = self._owned_partitions(view) if self._is_first else set()
         # All members read at the same time, so this node's own part stands for the whole scan.
         self._job.progress.begin("records", self._store.estimated_rows("records"))
         read_count = self._reader.read_count
-        async for uses in self._all_uses(view, candidates.partitions(view.partition_count) | repaired):
+        async for uses in self._all_uses(view, candidates.partitions(view.partition_count) | partitions_to_repair):
             self._job.progress.advance(self._reader.read_count - read_count)
             read_count = self._reader.read_count
             for use in uses:
-                for chunk_id in split_ids(use.ids) if repaired or candidates.may_be_among(use.ids) else ():
-                    if candidates.note_use(chunk_id) or view.partition_of(chunk_id) in repaired:
-                        # Due at once, because the version may be deleted and its release sent before this is stored.
-                        missing += [
-                            Reference(one, use.upload_id, use.key, GUESSED_MS)
-                            for one in _piece_ids(view, chunk_id)
-                            if await self._lacks_reference(one, use.upload_id)
-                        ]
-                    if (count := count + 1) % IDS_PER_TURN == 0:
+                is_relevant = bool(partitions_to_repair) or candidates.may_be_among(use.ids)
+                chunk_ids = split_ids(use.ids) if is_relevant else ()
+                for chunk_id in chunk_ids:
+                    is_candidate = candidates.note_use(chunk_id)
+                    if is_candidate or view.partition_of(chunk_id) in partitions_to_repair:
+                        missing += await self._missing_references(view, chunk_id, use)
+                    examined += 1
+                    if examined % IDS_PER_TURN == 0:
                         await asyncio.sleep(0)
-                if (count := count + 1) % IDS_PER_TURN == 0:
+                examined += 1
+                if examined % IDS_PER_TURN == 0:
                     await asyncio.sleep(0)
                 if len(missing) >= PAGE_REFERENCES:
                     await self._restore(missing)
@@ -102,7 +106,20 @@ class ManifestScan:
 
     def _owned_partitions(self, view: RingView) -> set[int]:
         me = self._cluster.me
-        return {one for one in range(view.partition_count) if me in view.owners_of(one) or me in view.holders_of(one)}
+        return {
+            partition
+            for partition in range(view.partition_count)
+            if me in view.owners_of(partition) or me in view.holders_of(partition)
+        }
+
+    async def _missing_references(self, view: RingView, chunk_id: bytes, use: Use) -> list[Reference]:
+        """Return the references that this node's copy or fragments of a chunk lack for a use."""
+        # They are due at once, because the version may be deleted and its release sent before they are stored.
+        return [
+            Reference(piece_id, use.upload_id, use.key, GUESSED_MS)
+            for piece_id in _piece_ids(view, chunk_id)
+            if await self._lacks_reference(piece_id, use.upload_id)
+        ]
 
     async def _lacks_reference(self, chunk_id: bytes, upload_id: bytes) -> bool:
         await load_rows(partial(self._store.load_chunks, upload_id=upload_id), [chunk_id])
@@ -125,7 +142,8 @@ class ManifestScan:
         sharing = {node: token for node, token in tokens.items() if node not in older}
         assert {*sharing, *older} == set(view.required), "the scan would leave out a member that is in"
         # The first switch to versioning changes the ring's version, which fails a scan that is under way.
-        for start, stop in PASSES if view.state.has_history else [ALL_KEYS]:
+        key_ranges = PASSES if view.state.has_history else [ALL_KEYS]
+        for start, stop in key_ranges:
             async for uses in self._shared_uses(sharing, partitions, start, stop, view.version):
                 yield uses
             for node in older:
@@ -144,10 +162,10 @@ class ManifestScan:
         """Read a range of keys on all these members at once, since other collectors do so too."""
         cursors = dict.fromkeys(tokens, Cursor(start))
         body = msgspec.msgpack.encode(sorted(partitions))
-        while unfinished := {node: at for node, at in cursors.items() if at.key < stop}:
+        while unfinished := {node: cursor for node, cursor in cursors.items() if cursor.key < stop}:
             # A slow scan is more exposed to whatever has failed the last one.
             is_routine = self._job.is_routine and self._attempts <= 1
-            requests = {node: ScanUses(at, stop, ring_version, is_routine) for node, at in unfinished.items()}
+            requests = {node: ScanUses(cursor, stop, ring_version, is_routine) for node, cursor in unfinished.items()}
             for node, answer in (await self._ask_all(requests, body)).items():
                 _check_token(node, answer.message.handoff_token, tokens[node])
                 yield checked_uses(answer.body)
@@ -177,6 +195,7 @@ class ManifestScan:
         return dict(zip(requests, await gather_bounded(calls, len(requests)), strict=True))
 
     async def _ask(self, node: str, request: Question[R], body: bytes = b"") -> Answer[R]:
+        """Send a request to a member, and retry with twice the timeout after each failure."""
         timeout_s = self._cluster.timeout_s
         for _ in range(ATTEMPTS_MAX - 1):
             with suppress(DynafsError):

@@ -1,6 +1,8 @@
-"""What the members tell each other about their orphans and their records.
+"""What the members tell each other about their orphans, and about records that they have lost.
 
-It is a further field in the report of a reclaim. Earlier releases ignore that field, and send none.
+An *orphan* is a chunk that no version lists, although no delete has released it. Lost records may be the cause, so a
+node asks all members before it removes one. The report is a further field in the reply to `ControlReclaim`. Earlier
+releases ignore that field, and send none.
 """
 
 import msgspec
@@ -17,8 +19,13 @@ from dynafs.wire.messages.reclaim import ControlReclaim
 class OrphanReport(msgspec.Struct, frozen=True):
     """The report of one node. The defaults stand for an earlier release.
 
-    has_unchecked: it has references that may turn out to be orphans. is_complete: it is not refilling its disk.
-    left_s: the running time until the last of its orphans is due. reaped_ms: see `DiskHistory`.
+    tally: the count of its orphans.
+    gap: whether it has lost records, and whether peers have replaced them.
+    has_unchecked: whether it has references that may turn out to be orphans.
+    is_complete: False while it refills its disk.
+    started_ms: when its process started.
+    left_s: the running time until the last of its orphans is due for removal.
+    reaped_ms: the time of the newest tombstone that it has removed.
     """
 
     tally: Tally = msgspec.field(default_factory=Tally)
@@ -42,15 +49,17 @@ class _Envelope(msgspec.Struct, frozen=True):
 async def ask_about_orphans(cluster: Cluster) -> Poll[OrphanReport]:
     """Return the reports of all members that are not out."""
     asked = await ask_reports(cluster, sorted(cluster.view.required), ControlReclaim(starts=False), _Envelope)
-    found = Poll({node: one.orphans for node, one in asked.replies.items()}, {})
+    reports = Poll({node: envelope.orphans for node, envelope in asked.replies.items()}, {})
     for node, error in asked.failures.items():
         if isinstance(error, PeerOutdated):
-            found.replies[node] = OrphanReport()
+            reports.replies[node] = OrphanReport()
         else:
-            found.failures[node] = error
-    return found
+            reports.failures[node] = error
+    return reports
 
 
 def must_hold(asked: Poll[OrphanReport]) -> bool:
     """Return whether all orphans stay. One member's doubt counts for all: they hold pieces of the same objects."""
-    return bool(asked.failures) or any(one.lacks_records or one.tally.is_alarming for one in asked.replies.values())
+    return bool(asked.failures) or any(
+        report.lacks_records or report.tally.is_alarming for report in asked.replies.values()
+    )

@@ -1,7 +1,8 @@
-"""Orphans: chunks that no version lists, although no delete has released them. Their marks, and their count.
+"""Classifies and counts orphans: chunks that no version lists, although no delete has released them.
 
-A crash during an upload, a missed delete and a rebuilt index leave orphans, and so does a loss of records. The count
-tells the two kinds apart as far as the references allow, without knowing what has happened.
+A crash during an upload, a missed delete and a rebuilt index leave orphans that are garbage. A loss of records leaves
+orphans that are users' data. Each orphan gets a *mark* with its `Kind` in the collector's queue, and the totals for
+each kind tell the two cases apart, as far as that is possible without knowing what has happened.
 """
 
 import struct
@@ -41,7 +42,10 @@ class Kind(IntEnum):
 
 
 class Mark(NamedTuple):
-    """Follows the note of the first check in the queue, and is valid as long as that is. at_s: running time."""
+    """The finding of a scan. It is appended to the note of a queue entry's first check, and valid as long as that is.
+
+    at_s: the node's running time when the mark was made.
+    """
 
     kind: Kind
     at_s: float
@@ -64,8 +68,9 @@ def with_mark(entry: QueueEntry, mark: Mark) -> QueueEntry:
 class Tally(msgspec.Struct):
     """The orphans of one node.
 
-    latest_s: the running time of the newest mark. names: of some objects that they were written for.
-    is_alarming: they may belong to objects whose records are missing.
+    latest_s: the running time of the newest mark.
+    names: some of the objects that the orphans were written for.
+    is_alarming: whether they may belong to objects whose records are missing.
     """
 
     chunks: int = 0
@@ -105,7 +110,10 @@ class OrphanCount:
                 tally.names.append(name)
 
     def is_suspect(self, *, is_rebuilt: bool) -> bool:
-        """Return whether there are more orphans than ordinary events explain."""
+        """Return whether there are more orphans than ordinary events explain.
+
+        is_rebuilt: whether this node has lost records, so that its index was rebuilt or refilled.
+        """
         total_bytes = sum(self._store.segment_sizes().values())
         suspect_bytes = self._sizes_bytes[Kind.VANISHED]
         are_many = len(self._found_uploads) > INTERRUPTED_UPLOADS_MAX

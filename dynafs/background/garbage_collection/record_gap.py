@@ -1,4 +1,7 @@
-"""Whether this node has lost records that no peer could give back.
+"""Tracks whether this node has lost records that no peer could give back.
+
+Such a loss is called a *gap*. It makes the chunks of living objects look unused, so garbage collection keeps all chunks
+without a recorded delete (*orphans*) while a member's gap is open or lasting.
 
 Rule: a gap opens when the disk is found lost or outdated, or when a new index meets old segments (`storage.recovery`).
 After the refill, it is filled if each of the node's partitions has another owner without a gap. If all owners of one
@@ -52,6 +55,7 @@ class RecordGap:
         self._set(Gap.NONE)
 
     def _on_loss(self) -> None:
+        """Open a gap, unless the disk has lost only chunks. A lasting gap stays lasting."""
         if self._disk.loss_reason == Doubt.CHUNKS_BEHIND and self._disk.progress.missing is None:
             return
         self._set(Gap.LASTING if self.state is Gap.LASTING else Gap.OPEN)
@@ -63,6 +67,7 @@ class RecordGap:
         self._changed.set()
 
     async def _watch(self) -> None:
+        """Try to decide an open gap at intervals, once the disk is refilled from its peers."""
         while True:
             self._changed.clear()
             if self.state is not Gap.OPEN:
@@ -73,6 +78,7 @@ class RecordGap:
             await asyncio.sleep(LOOK_S)
 
     async def _judge(self) -> None:
+        """Declare the open gap filled or lasting. It stays open if the members' reports prove neither."""
         loss = self._disk.loss
         if loss.is_undone and not loss.is_outdated:
             # The real disk is back, and its stand-in has taken no writes.
@@ -81,10 +87,10 @@ class RecordGap:
         reports = (await ask_about_orphans(self._cluster)).replies
         if self._changed.is_set():
             return  # another loss was found meanwhile
-        lacking = {node for node, one in reports.items() if one.lacks_records}
-        witnesses = {node for node, one in reports.items() if one.is_complete} - lacking
+        lacking = {node for node, report in reports.items() if report.lacks_records}
+        intact = {node for node, report in reports.items() if report.is_complete} - lacking
         owner_sets = [owners for owners in self._cluster.view.owner_sets if self._cluster.me in owners]
         if any(owners <= lacking for owners in owner_sets):
             self._set(Gap.LASTING)
-        elif all(owners & witnesses for owners in owner_sets):
+        elif all(owners & intact for owners in owner_sets):
             self._set(Gap.FILLED)

@@ -1,5 +1,7 @@
 """The sweep: reads all references of a node, and queues for collection those that no release has queued.
 
+A *reference* ties a chunk to an upload. Normally a delete *releases* it, which puts it into the collector's queue.
+
 It finds the references of abandoned uploads and lost releases, which have grown old; references to chunks that belong
 to other nodes; and releases without an entry in the queue, which an older version of dynafs leaves. So every start is a
 reason to sweep. One that a restart has cut short resumes, or it might never leave collection any time.
@@ -38,28 +40,32 @@ class ReferenceSweep:
 
     async def run(self) -> None:
         """Queue the references that are released, old or misplaced. Raises StoreError."""
-        began = (self._cluster.view.version, self._clock.monotonic_s())
+        ring_version = self._cluster.view.version
+        began_s = self._clock.monotonic_s()
         me = self._cluster.me
-        # By another ring, other references are misplaced.
-        ring = began[0].to_bytes(8)
+        # A saved position holds only for its ring version: by another ring, other references are misplaced.
+        ring_prefix = ring_version.to_bytes(8)
         position = self._job.position
-        after = position.removeprefix(ring) if self._swept is None and position.startswith(ring) else b""
+        is_resuming = self._swept is None and position.startswith(ring_prefix)
+        after = position.removeprefix(ring_prefix) if is_resuming else b""
         self._job.progress.begin("references", self._store.estimated_rows("references"))
         while page := await self._store.scan_references(after, PAGE_REFERENCES):
             await self._job.step()
             now_ms = self._clock.wall_ms()
             owners = self._cluster.view.owners
             suspects = [
-                one for one in page if not is_within(one, now_ms, 1000 * self._age_s) or me not in owners(one.chunk_id)
+                reference
+                for reference in page
+                if not is_within(reference, now_ms, 1000 * self._age_s) or me not in owners(reference.chunk_id)
             ]
             if suspects:
                 await self._store.queue_references(suspects)
-            if any(me not in owners(one.chunk_id) for one in suspects):
+            if any(me not in owners(reference.chunk_id) for reference in suspects):
                 # The rest of a ring change is no routine work.
                 self._job.note_repair()
             self._job.status.items += len(page)
             self._job.progress.advance(len(page))
             after = page[-1].chunk_id + page[-1].upload_id
-            await self._job.save_position(ring + after)
+            await self._job.save_position(ring_prefix + after)
         self._job.progress.end()
-        self._swept = began
+        self._swept = (ring_version, began_s)

@@ -1,5 +1,9 @@
 """The schedule of manifest scans: makes collectors scan at the same time, so that they share each member's pass.
 
+Before a node removes chunks, it has all members read their records for uses of them. So each node has two roles in a
+scan: as a *collector* it asks, and as a *member* it reads. The *grace* is the wait between the two checks that a
+chunk's reference must have had before that.
+
 Problem: every collector has its own timer, and the graces for one deleted file end minutes apart on different nodes.
 
 Rule: a collector that has references to expire announces a scan for a quarter of the grace later. Half way there, all
@@ -58,7 +62,8 @@ class ScanSchedule:
         """Plan a scan, unless an earlier one is planned; return the time left."""
         now_s = self._now_s()
         start_s = now_s + min(wait_ms / 1000, self._notice_s)
-        if not now_s < self._start_s <= start_s:
+        has_earlier_plan = now_s < self._start_s <= start_s
+        if not has_earlier_plan:
             self._start_s = start_s
             self._turn_s = min(self._turn_s, start_s - self._notice_s / 2)
             self._run_collector(self._turn_s - now_s)
@@ -74,12 +79,16 @@ class ScanSchedule:
         await asyncio.gather(*(self._announce(node, request) for node in nodes))
 
     async def _announce(self, node: str, request: PlanScan) -> None:
+        """Tell a peer of the planned scan, and adopt its plan if that is earlier."""
         with suppress(DynafsError):
-            self._plan((await self._cluster.call(node, request)).message.wait_ms)
+            answer = await self._cluster.call(node, request)
+            self._plan(answer.message.wait_ms)
 
     def take_turn(self) -> bool:
-        """Return whether a run that begins now may expire references. A turn does not lapse, or a collector that is
-        always late would never free anything."""
+        """Return whether a run that begins now may expire references.
+
+        A turn does not lapse, or a collector that is always late would never free anything.
+        """
         now_s = self._now_s()
         if now_s >= self._turn_s:
             self._turn_s = math.inf
@@ -103,20 +112,24 @@ class ScanSchedule:
 
     async def wait_to_read(self) -> None:
         """As a member, wait for the planned start if the requests for it are arriving."""
-        if 0 < (wait_s := self._start_s - self._now_s()) <= 2 * self.slack_s:
+        wait_s = self._start_s - self._now_s()
+        if 0 < wait_s <= 2 * self.slack_s:
             await asyncio.sleep(wait_s)
 
     def note_work(self, role: Literal["collector", "member"], began_s: float) -> None:
-        """Count work that has just ended towards the pause."""
+        """Add work that has just ended to the duration of the scan, which sets the pause before the next one."""
         now_s = self._now_s()
-        if began_s > self._worked_s + min(self._notice_s / 2, self._pause_s()):
+        is_new_scan = began_s > self._worked_s + min(self._notice_s / 2, self._pause_s())
+        if is_new_scan:
             self._took_s.clear()
-        if 0 < self._start_s - began_s <= 2 * self.slack_s:
+        has_waited_for_start = 0 < self._start_s - began_s <= 2 * self.slack_s
+        if has_waited_for_start:
             began_s = min(self._start_s, now_s)
         self._worked_s = now_s
         self._took_s[role] = self._took_s.get(role, 0.0) + now_s - began_s
 
     def _is_rested(self) -> bool:
+        """Return whether the pause after the last scan is over."""
         return self._now_s() - self._worked_s >= self._pause_s()
 
     def _pause_s(self) -> float:

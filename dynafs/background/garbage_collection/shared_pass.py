@@ -1,5 +1,8 @@
 """The shared pass: a member reads its records once for all collectors that are scanning.
 
+A *collector* is a node's garbage collection. Before it removes chunks, it pages through every member's *uses*: the
+chunk ids that the versions in that member's records list. This module serves those requests.
+
 Problem: if each collector reads every member's records, a node's work grows with the size of the cluster.
 
 Rule: requests are answered in batches, like writes in a group commit. A batch reads on from the lowest cursor of its
@@ -72,22 +75,23 @@ class _Batch:
         self._partition_count = partition_count
         self._size_bytes_max = reply_size_bytes_max
         self._by_partition: dict[int, list[_Pending]] = {}
-        for one in requests:
-            for partition in one.partitions:
-                self._by_partition.setdefault(partition, []).append(one)
+        for request in requests:
+            for partition in request.partitions:
+                self._by_partition.setdefault(partition, []).append(request)
         self.is_full = False
 
     def add(self, cursor: Cursor, use: Use) -> None:
         """Add the ids of a use to the replies."""
         shares: dict[_Pending, list[bytes]] = {}
         for chunk_id in split_ids(use.ids):
-            for one in self._by_partition.get(partition_of(chunk_id, self._partition_count), ()):
-                shares.setdefault(one, []).append(chunk_id)
-        for one, share in shares.items():
-            if cursor > one.after:
-                one.uses.append(Use(use.key, use.upload_id, ids := b"".join(share)))
-                one.size_bytes += USE_SIZE_BYTES + len(use.key) + len(ids)
-                self.is_full |= one.size_bytes >= self._size_bytes_max
+            for request in self._by_partition.get(partition_of(chunk_id, self._partition_count), ()):
+                shares.setdefault(request, []).append(chunk_id)
+        for request, share in shares.items():
+            if cursor > request.after:
+                ids = b"".join(share)
+                request.uses.append(Use(use.key, use.upload_id, ids))
+                request.size_bytes += USE_SIZE_BYTES + len(use.key) + len(ids)
+                self.is_full |= request.size_bytes >= self._size_bytes_max
 
 
 class SharedPass:
@@ -118,7 +122,7 @@ class SharedPass:
         self._absent: set[str] = set()
         #: set when the last of them has asked
         self._all_here = asyncio.Event()
-        #: slacks for which the next batch has waited
+        #: how often the next batch has waited for them, for `ScanSchedule.slack_s` each time
         self._waits = 0
         self._task: asyncio.Task[None] | None = None
 
@@ -131,6 +135,7 @@ class SharedPass:
         await cancel_and_wait(self._task)
 
     async def _serve(self, peer: str, request: ScanUses, body: bytes | bytearray) -> Answer[ScannedUses]:
+        """Add a collector's request to the next batch, and reply when that batch is read."""
         self._check(request.ring_version)
         partitions = checked_partitions(body, self._cluster.view.partition_count)
         done = self._cluster.loop.create_future()
@@ -147,6 +152,7 @@ class SharedPass:
         return Answer(ScannedUses(pending.after, self._hints.handoff_token), msgspec.msgpack.encode(pending.uses))
 
     def _check(self, ring_version: int) -> None:
+        """Raise an error unless this node has all its records, and the same ring version as the collector."""
         self._fence.check_all_held()
         self._fence.check(ring_version)
         if ring_version != (current := self._cluster.view.version):
@@ -154,22 +160,26 @@ class SharedPass:
             raise RingBehind(f"request sent by ring version {ring_version}, this node has {current}", version=current)
 
     async def _run(self) -> None:
+        """Answer batches of requests until none is waiting."""
         while self._waiting:
             is_ready = await self._gather()
-            requests = [one for one in self._waiting if not one.done.done()]
+            requests = [request for request in self._waiting if not request.done.done()]
             self._waiting = []
             # While some collectors are absent, the others get empty replies, so that their requests do not time out.
-            error = await outcome_of(partial(self._read, requests)) if is_ready and requests else None
-            for one in requests:
-                if one.done.done():
+            error = None
+            if is_ready and requests:
+                error = await outcome_of(partial(self._read, requests))
+            for request in requests:
+                if request.done.done():
                     continue
                 if error is not None:
-                    one.done.set_exception(error)
+                    request.done.set_exception(error)
                     continue
-                one.done.set_result(None)
-                if one.after.key < END_KEY or one.stop < END_KEY:
-                    self._absent.add(one.peer)
-            self._absent -= {one.peer for one in self._waiting}
+                request.done.set_result(None)
+                will_ask_again = request.after.key < END_KEY or request.stop < END_KEY
+                if will_ask_again:
+                    self._absent.add(request.peer)
+            self._absent -= {request.peer for request in self._waiting}
 
     async def _gather(self) -> bool:
         """Wait a little for more requests; return whether the next batch should begin."""
@@ -187,13 +197,14 @@ class SharedPass:
         return True
 
     async def _read(self, requests: Sequence[_Pending]) -> None:
-        """Fill the replies until one is full or due. Raises DynafsError."""
+        """Read records into the replies, until one is full or it is time to answer. Raises DynafsError."""
         view = self._cluster.view
         cursor, stop = _hindmost(requests)
         batch = _Batch(requests, view.partition_count, REPLIES_SIZE_BYTES_MAX // len(view.nodes))
-        turn_s = began_s = self._now_s()
-        due_s = began_s + self._cluster.limits.scan_page_s
-        is_routine = all(one.is_routine for one in requests)
+        began_s = self._now_s()
+        resumed_s = began_s
+        deadline_s = began_s + self._cluster.limits.scan_page_s
+        is_routine = all(request.is_routine for request in requests)
         if cursor == Cursor(b""):
             self._allowance = Allowance(self._budget, math.inf)
         self._allowance.begin_step()
@@ -201,20 +212,21 @@ class SharedPass:
             async for cursor, uses in steps:
                 for use in uses:
                     batch.add(cursor, use)
-                if (now_s := self._now_s()) >= due_s or batch.is_full or cursor.key >= stop:
+                now_s = self._now_s()
+                if now_s >= deadline_s or batch.is_full or cursor.key >= stop:
                     break
-                if now_s - turn_s >= TURN_S:
-                    pause_s = (now_s - turn_s) * (1 / self._throttle.share() - 1)
+                if now_s - resumed_s >= TURN_S:
+                    pause_s = (now_s - resumed_s) * (1 / self._throttle.share() - 1)
                     if is_routine:
                         pause_s = max(pause_s, self._allowance.end_step())
-                    await asyncio.sleep(min(pause_s, due_s - now_s))
+                    await asyncio.sleep(min(pause_s, deadline_s - now_s))
                     self._allowance.begin_step()
-                    turn_s = self._now_s()
-        for one in requests:
-            one.after = max(one.after, cursor)
+                    resumed_s = self._now_s()
+        for request in requests:
+            request.after = max(request.after, cursor)
         self._schedule.note_work("member", began_s)
 
 
 def _hindmost(requests: Sequence[_Pending]) -> tuple[Cursor, bytes]:
     """Return the range of the request that is furthest behind. Reading from there leaves a gap for none."""
-    return min((one.after, one.stop) for one in requests)
+    return min((request.after, request.stop) for request in requests)

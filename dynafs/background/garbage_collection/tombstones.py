@@ -76,16 +76,15 @@ class TombstoneReaper:
         dispatcher.register(ReapRecords, lambda _, _request, body: self.serve(bytes(body)))
 
     async def reap(self, keys: Sequence[bytes]) -> int:
-        """Remove those of the given records that are tombstones and may go; return how many. Raises DynafsError."""
+        """Have all owners remove the old tombstones among these records; return how many. Raises DynafsError.
+
+        A tombstone goes only if, under one stable ring, every owner has answered that it holds exactly this record, and
+        every other node with records of its partition has answered that it holds none of this file.
+        """
         view = self._cluster.view
         if view.state.step is not Step.STABLE or view.away:
             return 0
-        digests = {
-            key: record_digest(data)
-            for key in keys
-            if self._cluster.owners(file_hash(key))[0] == self._cluster.me
-            and self._is_due(key, data := self._settled(key))
-        }
+        digests = self._proposals(keys)
         if not digests:
             return 0
         try:
@@ -93,22 +92,36 @@ class TombstoneReaper:
         except DynafsError:
             return 0
         asked = _by_node(digests, lambda place: holders[view.partition_of(place)])
-        for objections in await gather_bounded((self._objections(*one) for one in asked.items()), NODES_AT_ONCE):
+        questions = (self._objections(node, node_digests) for node, node_digests in asked.items())
+        for objections in await gather_bounded(questions, NODES_AT_ONCE):
             for key in objections:
                 digests.pop(key, None)
         if self._cluster.view is not view:
             return 0
         proposed = _by_node(digests, view.owners)
-        for node, some in proposed.items():
-            assert some.keys() <= asked.get(node, {}).keys(), "an owner was not asked whether it holds the tombstone"
+        for node, node_digests in proposed.items():
+            assert node_digests.keys() <= asked.get(node, {}).keys(), (
+                "an owner was not asked whether it holds the tombstone"
+            )
         removals = (
-            self._cluster.call(node, ReapRecords(), msgspec.msgpack.encode(list(some.items())))
-            for node, some in proposed.items()
+            self._cluster.call(node, ReapRecords(), msgspec.msgpack.encode(list(node_digests.items())))
+            for node, node_digests in proposed.items()
         )
         # An owner that fails must not cancel the removals at the others.
         await asyncio.gather(*removals)
         metrics.tombstones_reaped.inc(len(digests))
         return len(digests)
+
+    def _proposals(self, keys: Sequence[bytes]) -> dict[bytes, bytes]:
+        """Return {key: digest of its record} for the old tombstones of which this node is the first owner."""
+        digests = {}
+        for key in keys:
+            if self._cluster.owners(file_hash(key))[0] != self._cluster.me:
+                continue
+            data = self._settled(key)
+            if self._is_due(key, data):
+                digests[key] = record_digest(data)
+        return digests
 
     def _settled(self, key: bytes) -> bytes:
         """Return a record if it is durable and no write of it is pending, else nothing."""
@@ -116,6 +129,7 @@ class TombstoneReaper:
         return data if data == self._store.latest_record(key) else b""
 
     def _is_due(self, key: bytes, data: bytes) -> bool:
+        """Return whether a record is a tombstone, and both it and its Paxos promise are older than the grace."""
         try:
             versions = stored_record(data).versions
             promised_ms = self._promises.of(key).wall_ms
@@ -129,14 +143,13 @@ class TombstoneReaper:
         """Return whether a record with these versions is worth passing to `reap`."""
         if not versions or not all(map(is_reapable, versions)):
             return False
-        return self._is_past_grace(max(written_by_ms(one.stamp) for one in versions))
+        return self._is_past_grace(max(written_by_ms(version.stamp) for version in versions))
 
     def _is_past_grace(self, wall_ms: int) -> bool:
         return self._clock.steady_ms() - self._last_run.counted_ms(wall_ms) > self._grace_ms
 
     async def _objections(self, node: str, digests: dict[bytes, bytes]) -> list[bytes]:
-        """Return the keys whose removal a node rejects, since it holds another record than it should; all if it is
-        silent."""
+        """Return the keys for which a node holds another record than it should, or all keys if it does not answer."""
         owners = self._cluster.owners
         rows = [(key, digest if node in owners(file_hash(key)) else b"") for key, digest in digests.items()]
         try:
@@ -145,14 +158,19 @@ class TombstoneReaper:
             return list(digests)
 
     async def serve(self, body: bytes) -> Answer[Stored]:
-        """Remove tombstones that every owner holds, unless they are too young by this node's clock."""
+        """Remove the tombstones that their first owner proposes, with their Paxos promises.
+
+        The proposer must have the evidence that `reap` describes. This node checks that the ring is stable, that its
+        record still has the proposed digest, and that it is old enough by this node's clock too.
+        """
         # One digest for each key, so that a record that changes meanwhile cannot match another.
         rows = list(dict(checked_rows(body, "key and digest")).items())
         await load_rows(self._store.load_records, [key for key, _ in rows])
         due = self._due(rows)
-        times_ms = [one.stamp.wall_ms for key in due for one in stored_record(self._settled(key)).versions]
+        times_ms = [version.stamp.wall_ms for key in due for version in stored_record(self._settled(key)).versions]
         if times_ms and max(times_ms) > (self._disk.reaped_ms or 0):
-            # First, because `zombies` relies on it. Records and promises may change meanwhile.
+            # The time is stored first, because `rejoin.zombies` needs it to recognize deleted files on a rolled-back
+            # disk. Records and promises may change meanwhile, so they are checked again.
             await self._disk.note_reaped(max(times_ms))
             due = {key: promise for key, promise in self._due(rows).items() if due.get(key) == promise}
         self._assert_reapable(due)
@@ -163,28 +181,34 @@ class TombstoneReaper:
         return Answer(Stored())
 
     def _assert_reapable(self, keys: Iterable[bytes]) -> None:
-        versions = [one for key in keys for one in stored_record(self._store.latest_record(key)).versions]
+        versions = [version for key in keys for version in stored_record(self._store.latest_record(key)).versions]
         if versions:
-            assert not any(one.is_file for one in versions), "a file would be reaped"
-            assert not any(one.is_marker for one in versions), "a delete marker would be reaped, and hide its versions"
-            newest_ms = max(one.stamp.wall_ms for one in versions)
+            assert not any(version.is_file for version in versions), "a file would be reaped"
+            assert not any(version.is_marker for version in versions), (
+                "a delete marker would be reaped, and hide its versions"
+            )
+            newest_ms = max(version.stamp.wall_ms for version in versions)
             assert newest_ms <= (self._disk.reaped_ms or 0), "a tombstone would go before its time is recorded"
 
     def _due(self, rows: Sequence[tuple[bytes, bytes]]) -> dict[bytes, bytes]:
         """Return {key: its promise} for the proposed tombstones that may go now."""
-        return {
-            key: self._store.promise(key)
-            for key, digest in rows
-            if self._cluster.view.state.step is Step.STABLE
-            and record_digest(data := self._settled(key)) == digest
-            and self._is_due(key, data)
-        }
+        if self._cluster.view.state.step is not Step.STABLE:
+            return {}
+        promises = {}
+        for key, digest in rows:
+            data = self._settled(key)
+            if record_digest(data) == digest and self._is_due(key, data):
+                promises[key] = self._store.promise(key)
+        return promises
 
 
 def _by_node(digests: dict[bytes, bytes], nodes_of: Callable[[bytes], Sequence[str]]) -> dict[str, dict[bytes, bytes]]:
-    """Return {node: {key: digest}}. nodes_of: returns the nodes for the hash of a key."""
-    found: dict[str, dict[bytes, bytes]] = {}
+    """Group digests as {node: {key: digest}}.
+
+    nodes_of: returns the nodes for the hash of a key.
+    """
+    grouped: dict[str, dict[bytes, bytes]] = {}
     for key, digest in digests.items():
         for node in nodes_of(file_hash(key)):
-            found.setdefault(node, {})[key] = digest
-    return found
+            grouped.setdefault(node, {})[key] = digest
+    return grouped

@@ -1,4 +1,9 @@
-"""Reads which chunks the records of this node list, in steps of at most one record or one manifest page."""
+"""Reads which chunks the records of this node list, in steps of at most one record or one manifest page.
+
+Garbage collection needs this to prove that a chunk is unused. A version lists its chunks in its *manifest*. That of a
+large file lists *pages* instead, which are chunks that hold further ids. A `Use` is one such list of ids, and a
+`Cursor` names the record and page after which a scan continues.
+"""
 
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import suppress
@@ -52,7 +57,7 @@ class UseReader:
             after = page.after
             for key, data in page.rows:
                 rows = manifests_in(key, data)
-                yield Cursor(key), [Use(one.key, one.upload_id, one.manifest.ids) for one in rows]
+                yield Cursor(key), [Use(row.key, row.upload_id, row.manifest.ids) for row in rows]
                 for page_id, listing in _pages_after(rows, b""):
                     yield Cursor(key, page_id), await self._uses_in_page(page_id, listing)
             if after is not None and (not page.rows or page.rows[-1][0] != after):
@@ -61,27 +66,34 @@ class UseReader:
         yield Cursor(END_KEY), []
 
     async def _uses_in_page(self, page_id: bytes, rows: Sequence[ManifestRow]) -> list[Use]:
-        ids = await self.read_page(rows[0].key, page_id, [one.upload_id for one in rows])
-        return [Use(one.key, one.upload_id, ids) for one in rows]
+        ids = await self.read_page(rows[0].key, page_id, [row.upload_id for row in rows])
+        return [Use(row.key, row.upload_id, ids) for row in rows]
 
     async def read_page(self, key: bytes, page_id: bytes, upload_ids: Sequence[bytes]) -> bytes:
-        """Return the ids in a manifest page of a file. A page of which no copy is left has none: one lost file must not
-        stop collection for ever. Raises DynafsError if a node that may have it does not answer, and ChunkCorrupt if one
-        has it in quarantine: the read error may pass, unless an operator has accepted the loss of all these uploads.
-        Their references then keep the chunks that are left."""
+        """Return the concatenated chunk ids in a manifest page of a file.
+
+        A page of which no copy is left counts as empty: one lost file must not stop collection for ever. The uploads'
+        references then keep the chunks that are left.
+
+        Raises DynafsError if a node that may have the page does not answer. Raises ChunkCorrupt if a node has it in
+        quarantine, since that read error may pass, unless an operator has accepted the loss of all these uploads.
+
+        upload_ids: the uploads whose versions list the page.
+        """
         try:
             return bytes(await _retried(partial(self._chunks.read_without_repair, page_id)))
         except ChunkUnavailable as error:
             holders = self._cluster.owners_and_fallbacks(page_id)
             if not all(error.failures.get(node) in HedgedChunkRead.LACKING for node in holders):
                 raise
-        if not (awaited := [one for one in upload_ids if not is_accepted(self._store, one)]):
+        unaccepted = [upload_id for upload_id in upload_ids if not is_accepted(self._store, upload_id)]
+        if not unaccepted:
             return b""
         for node in holders:
             # To a read, a quarantined copy is missing too.
             answer = await _retried(partial(self._cluster.call, node, StatChunks(page_id)))
             if answer.message.states != ["missing"]:
-                self._chunks.on_lost(ChunkUse(page_id, awaited[0], file_key(key)))
+                self._chunks.on_lost(ChunkUse(page_id, unaccepted[0], file_key(key)))
                 name = key.replace(b"\0", b"/").decode(errors="replace")
                 raise ChunkCorrupt(
                     f"collection waits until {node} can read the list of chunks of {name!r}; if the damage lasts, "
@@ -104,11 +116,15 @@ async def _retried(read: Callable[[], Awaitable[T]]) -> T:
 
 
 def _pages_after(rows: Sequence[ManifestRow], after: bytes) -> list[tuple[bytes, list[ManifestRow]]]:
-    """Return the pages of a record with the versions that list them. They are ordered by id, so that a cursor stays
-    valid for a version while its siblings come and go."""
+    """Return the manifest pages of a record after a page id, each with the versions that list it.
+
+    They are ordered by id, so that a cursor stays valid for a version while its siblings come and go.
+    """
     pages: dict[bytes, list[ManifestRow]] = {}
     for row in rows:
-        for page_id in set(row.manifest.listed()) if row.manifest.paged else ():
+        if not row.manifest.paged:
+            continue
+        for page_id in set(row.manifest.listed()):
             if page_id > after:
                 pages.setdefault(page_id, []).append(row)
     return sorted(pages.items())
