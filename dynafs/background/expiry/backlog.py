@@ -1,4 +1,4 @@
-"""Whether a job deletes as fast as things become due.
+"""Warns when a job that deletes expired objects cannot keep up with them.
 
 Counting what is due would take the scan that the job itself makes, so runs are compared instead. One long run is no
 problem: the rules count in days, so the objects of a whole day are due at once.
@@ -19,19 +19,26 @@ TOO_LONG_S = 12 * 3600.0
 
 @dataclass
 class Tally:
-    """Of one run. due: what it has found to delete. failed: how much of that stays. deleting_s: with the pauses."""
+    """The counts of one run.
+
+    due: the items that it has found to delete.
+    failed: how many of them it could not delete.
+    deleting_s: the time spent on deletes, including the pauses between them.
+    """
 
     due: int = 0
     failed: int = 0
     deleting_s: float = 0.0
 
     def is_worse_than(self, before: "Tally") -> bool:
-        """Return whether more is left than after the run before, or has become due during that one."""
-        return self.failed > before.failed > 0 or (before.deleting_s > LONG_S and self.due > before.due)
+        """Return whether this run shows a larger backlog than the run before."""
+        fails_more = before.failed > 0 and self.failed > before.failed
+        has_grown_during_long_run = before.deleting_s > LONG_S and self.due > before.due
+        return fails_more or has_grown_during_long_run
 
 
 class Backlog:
-    """Of one job on one node."""
+    """Compares the current run and the last two runs of one job on one node."""
 
     def __init__(self, job_name: str, node: str, run_soon: Callable[[], None]) -> None:
         self._job_name = job_name

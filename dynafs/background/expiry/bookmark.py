@@ -1,4 +1,8 @@
-"""Where a run continues after a restart."""
+"""The stored position of an expiry job, from which its run continues after a restart.
+
+A run takes the buckets in the order of their names. It may go through a bucket in several numbered *stages*, such as
+files, uploads and old versions, and each stage goes in the order of paths.
+"""
 
 from typing import NamedTuple
 
@@ -16,7 +20,7 @@ class Bookmark(NamedTuple):
 
     @classmethod
     def of(cls, job: Job) -> "Bookmark":
-        """Return where a job's run begins. A requested one judges everything, by the rules and the time of now."""
+        """Return where a job's run begins. One that an operator has requested starts over, to judge everything anew."""
         try:
             return cls() if job.is_requested else msgspec.json.decode(job.position, type=cls)
         except (msgspec.DecodeError, UnicodeDecodeError):

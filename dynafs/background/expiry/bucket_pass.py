@@ -1,7 +1,11 @@
-"""One node's pass over one bucket: finds what its rules make due, and deletes it in waves.
+"""One node's pass over one bucket: finds what its lifecycle rules make due, and deletes it.
 
-The rules and the time are read again before each wave, and each delete is judged again by them. A pass sees only
-the clauses that are in force at that time, which is the one guard for rules that wait (`files.dated_rules`).
+The pass has three stages: current files, incomplete multipart uploads, and old versions. Each stage yields pages of
+items. The items that are due are deleted in *waves*: groups of deletes that share their round trips.
+
+The rules and the time are read again before each wave, and each delete is judged again by them. A rule that deletes
+more than before takes effect only after a wait (`files.dated_rules`). The pass sees only the clauses that are in force,
+and nothing else enforces that wait.
 """
 
 import asyncio
@@ -47,12 +51,13 @@ from dynafs.quorum import QuorumPolicy
 
 log = get_logger()
 
+#: An item stays this much longer than its rule says, because clocks differ.
 GRACE_MS = 3_600_000
-#: Deletes that wait for a wave to fill.
+#: Most deletes that wait for a wave to fill.
 WAITING_MAX = 4096
-#: Pages of the search for which they wait.
+#: Most pages that are read while deletes wait for a wave to fill.
 WAITING_PAGES_MAX = 64
-#: An abort lists the parts at all nodes, and deletes them.
+#: In a wave, aborting an upload counts as this many deletes: it lists the parts at all nodes, and deletes them.
 UPLOAD_WEIGHT = 6
 #: The owners of this record check the clock.
 _CLOCK_KEY = FileName("", "clock").key
@@ -60,7 +65,11 @@ _CAUSE = Cause(DELETE, Actor(LIFECYCLE_KEY))
 
 
 class PassServices(NamedTuple):
-    """What a pass uses. policy: quorum of the records of buckets. counted_ms: see `LastRun`."""
+    """The services that a pass uses.
+
+    policy: the quorum for the records of buckets.
+    counted_ms: returns the time from which an age counts, which corrects a date from a clock that was behind.
+    """
 
     buckets: Buckets
     settings: BucketSettings
@@ -75,7 +84,13 @@ class PassServices(NamedTuple):
 
 
 class _Item(NamedTuple):
-    """Something that rules may delete. due: returns when they do. delete: raises DynafsError."""
+    """A file, upload or version that rules may delete.
+
+    due: returns when the given rules delete it, or None if they never do.
+    delete: deletes it. Raises DynafsError.
+    expired: its description for the audit log.
+    weight: how much room it takes in a wave.
+    """
 
     name: FileName
     due: Callable[[Lifecycle], Due | None]
@@ -93,7 +108,7 @@ class _ListingOutdated(Exception):
 
 
 class BucketPass:
-    """Applies the rules of one bucket to the files that this node owns first."""
+    """Applies the rules of one bucket to the files of which this node is the first live owner."""
 
     def __init__(self, services: PassServices, own: OwnFiles, pace: Pace, bucket: str, rules: DatedRules) -> None:
         self._services = services
@@ -116,9 +131,9 @@ class BucketPass:
             await self._read_clock()
             self._plan_end_of_wait()
             await self._own.begin(self._bucket)
-            for stage, (what, pages) in enumerate(stages.items()):
+            for stage, (kind, pages) in enumerate(stages.items()):
                 if (after := start.after(self._bucket, stage)) is not None:
-                    async for path in self._run_stage(what, pages, after):
+                    async for path in self._run_stage(kind, pages, after):
                         yield Bookmark(self._bucket, stage, path)
         except NotFound:
             return  # the bucket is gone
@@ -128,50 +143,57 @@ class BucketPass:
         finally:
             self._pace.job.status.queued = 0
             if self._deleted:
-                log.info("lifecycle.applied", bucket=self._bucket, **{what: self._deleted[what] for what in stages})
+                log.info("lifecycle.applied", bucket=self._bucket, **{kind: self._deleted[kind] for kind in stages})
 
     def _plan_end_of_wait(self) -> None:
+        """Schedule a run for the moment at which a waiting rule takes effect."""
         dates = self._services.settings.rule_dates
-        for one in self._dated.waiting(dates.lasts_at(self._now_ms)):
-            self._pace.job.run_soon((dates.end_ms(one.since_ms) - self._now_ms) / 1000 + 1)
+        for clause in self._dated.waiting(dates.lasts_at(self._now_ms)):
+            self._pace.job.run_soon((dates.end_ms(clause.since_ms) - self._now_ms) / 1000 + 1)
 
-    async def _run_stage(self, what: str, pages: Callable[[str], _Pages], after: str) -> AsyncIterator[str]:
+    async def _run_stage(self, kind: str, pages: Callable[[str], _Pages], after: str) -> AsyncIterator[str]:
         """Yield the paths up to which all is done. After a pause, list again from the last of them."""
         while True:
             self._resumptions = self._pace.job.resumptions
             with suppress(_ListingOutdated):
-                async for path in self._delete_all(what, pages(after)):
+                async for path in self._delete_all(kind, pages(after)):
                     after = path
                     yield path
                 return
             self._pace.backlog.run.due -= self._waves.count
             self._waves = Waves(self._services.committer.bulk, width=1)
 
-    async def _delete_all(self, what: str, pages: _Pages) -> AsyncIterator[str]:
-        """Yield the paths up to which all is done."""
+    async def _delete_all(self, kind: str, pages: _Pages) -> AsyncIterator[str]:
+        """Delete the items that are due, in waves; yield the paths up to which all is done."""
         waves = self._waves
-        waited = 0
-        is_purge = what == "versions"
+        pages_waited = 0
+        is_purge = kind == "versions"
         # A version is due by the newer ones in its listing, which no delete checks, and a user may remove those.
         pages_max = 1 if is_purge else WAITING_PAGES_MAX
         async for items, path in pages:
             due = await self._due_of(items)
-            waves.add([Deletion(one.name.key, partial(self._try, what, one), one.weight, is_purge) for one in due])
+            waves.add([Deletion(item.name.key, partial(self._try, kind, item), item.weight, is_purge) for item in due])
             await self._pace.end_page(len(due))
-            waited += 1
-            while waves.is_full or waves.count > (WAITING_MAX if waited < pages_max else 0):
+            pages_waited += 1
+            waiting_max = WAITING_MAX if pages_waited < pages_max else 0
+            while waves.is_full or waves.count > waiting_max:
                 await self._run_wave()
             if not waves.count:
-                waited = 0
+                pages_waited = 0
                 yield path
         while waves.count:
             await self._run_wave()
 
     async def _due_of(self, items: Sequence[_Item]) -> list[_Item]:
-        ruled = [(one, due) for one in items if (due := one.due(self._rules)) is not None]
-        if ruled:
+        """Return the items whose time has passed. The clock is checked only if a rule covers any."""
+        covered = []
+        for item in items:
+            due = item.due(self._rules)
+            if due is not None:
+                covered.append((item, due))
+        if covered:
             await self._read_clock()
-        return [one for one, due in ruled if self._has_passed(due)]
+        return [item for item, due in covered if self._has_passed(due)]
 
     async def _read_clock(self) -> None:
         """Find the time, and the rules in force. Raises ReadQuorumLost if this node's clock is far ahead."""
@@ -182,6 +204,7 @@ class BucketPass:
         return due.unix_ms + GRACE_MS <= self._now_ms
 
     async def _run_wave(self) -> None:
+        """Read the rules and the time again, and run the next wave. Raises _ListingOutdated after a pause."""
         self._pace.job.status.queued = self._waves.count
         async with self._pace.deleting():
             with self._services.committer.bulk.sharing():
@@ -192,14 +215,18 @@ class BucketPass:
             await self._waves.run_next()
 
     async def _read_rules(self) -> None:
-        """The bucket may have other rules since the run began, or be another one of its name."""
+        """Read the rules and the quorum again: they may have changed, or the bucket may have been created anew."""
         buckets = self._services.buckets
         self._dated = await self._services.settings.dated_rules(self._bucket)
         self._quorum = buckets.quorum(await buckets.find(self._bucket), is_write=True)
 
-    async def _try(self, what: str, item: _Item) -> None:
-        """Delete an item if it is still due, and count and record it."""
-        if (due := item.due(self._rules)) is None or not self._has_passed(due):
+    async def _try(self, kind: str, item: _Item) -> None:
+        """Delete an item if it is still due, and count and audit the outcome.
+
+        It must be due by the rules that were read just before this wave, and by a time that other nodes have checked.
+        """
+        due = item.due(self._rules)
+        if due is None or not self._has_passed(due):
             return
         try:
             await item.delete(due)
@@ -211,11 +238,12 @@ class BucketPass:
             self._services.audit.add_interrupted(item.expired, due.rule_id)
             raise
         self._services.audit.add(item.expired, due.rule_id)
-        self._deleted[what] += 1
+        self._deleted[kind] += 1
         self._pace.job.status.items += 1
-        metrics.lifecycle_deletions.labels(what).inc()
+        metrics.lifecycle_deletions.labels(kind).inc()
 
     async def _files(self, after: str) -> _Pages:
+        """Yield this node's current files under the prefixes that the rules cover."""
         for prefix in self._rules.file_prefixes():
             async for page in self._own.pages(self._bucket, prefix, after):
                 yield [self._file(name, version) for name, version in page.files], page.after
@@ -226,24 +254,26 @@ class BucketPass:
         return _Item(name, due, partial(self._delete, name, version), Expired(EXPIRE_OBJECT, name, version.version_id))
 
     async def _delete(self, name: FileName, version: Version, due: Due) -> None:
-        """Delete a file if this is its version, with the tags that made it due."""
-        clauses = (one for one in self._rules.rules if one.id == due.rule_id and one.covers(name.path, version))
-        tags = {key: value for one in clauses for key, value in (one.tags or {}).items()}
+        """Delete a file that `_try` has found due, on condition that it still has this version and the rule's tags."""
+        clauses = (rule for rule in self._rules.rules if rule.id == due.rule_id and rule.covers(name.path, version))
+        tags = {key: value for rule in clauses for key, value in (rule.tags or {}).items()}
         condition = WriteCondition(upload_id=version.upload_id, tags=tags or None)
         await self._remove(name, partial(self._services.files.delete_if, name, self._quorum, condition))
 
     async def _uploads(self, after: str) -> _Pages:
+        """Yield this node's incomplete multipart uploads under the prefixes that the rules cover."""
         for prefix in self._rules.upload_prefixes():
             async for page in self._own.pages(UPLOADS_BUCKET, f"{self._bucket}\0{prefix}", after):
                 yield [self._upload(name) for name, _ in page.files], page.after
 
     def _upload(self, entry: FileName) -> _Item:
-        one = OpenUpload(*entry.path.split("\0")[1:])
-        due = partial(Lifecycle.upload_due, path=one.path, began_ms=self._services.counted_ms(one.began_unix_ms))
-        expired = Expired(EXPIRE_UPLOAD, FileName(self._bucket, one.path), one.upload_id)
-        return _Item(entry, due, lambda _: self._services.uploads.abort(one.upload_id), expired, UPLOAD_WEIGHT)
+        upload = OpenUpload(*entry.path.split("\0")[1:])
+        due = partial(Lifecycle.upload_due, path=upload.path, began_ms=self._services.counted_ms(upload.began_unix_ms))
+        expired = Expired(EXPIRE_UPLOAD, FileName(self._bucket, upload.path), upload.upload_id)
+        return _Item(entry, due, lambda _: self._services.uploads.abort(upload.upload_id), expired, UPLOAD_WEIGHT)
 
     async def _versions(self, after: str) -> _Pages:
+        """Yield the noncurrent versions and lone delete markers in the ranges of names that fall to this node."""
         buckets = self._services.buckets
         bucket = self._bucket
         if not self._rules.history_prefixes() or not (await buckets.versioning(bucket)).is_versioned:
@@ -253,8 +283,8 @@ class BucketPass:
             starts = first_range(self._own, bucket) if not after or after < prefix else []
             async for page in self._own.pages(bucket, prefix, after, with_markers=True):
                 for start in (*starts, *ranges_in(page)):
-                    async for some in candidates(self._services.versions, bucket, prefix, start, policy):
-                        yield list(map(self._version, some)), after
+                    async for listed in candidates(self._services.versions, bucket, prefix, start, policy):
+                        yield list(map(self._version, listed)), after
                 starts = []
                 after = page.after
                 yield [], after
@@ -267,15 +297,20 @@ class BucketPass:
         return _Item(name, lambda rules: candidate.due(rules, counted_ms), lambda _: self._purge(candidate), expired)
 
     async def _purge(self, candidate: Candidate) -> None:
+        """Remove a version or delete marker for good, which `_try` has found due by a quorum listing.
+
+        The commit refuses if the version is locked, or has changed since that listing.
+        """
         name = candidate.name
         purge = candidate.purge
-        await self._remove(
-            name, partial(self._services.committer.change, name.key, purge, self._quorum), purge.version_id
-        )
+        commit = partial(self._services.committer.change, name.key, purge, self._quorum)
+        await self._remove(name, commit, purge.version_id)
 
     async def _remove(self, name: FileName, commit: Commit, version_id: str = "") -> None:
+        """Run the commit that deletes an item, with an event if the bucket has notifications."""
         events = self._services.events
         if events.is_wanted(name.bucket):
-            await (await events.prepare(name, _CAUSE, self._quorum)).of_removal(commit, version_id)
+            prepared = await events.prepare(name, _CAUSE, self._quorum)
+            await prepared.of_removal(commit, version_id)
         else:
             await commit()

@@ -1,4 +1,7 @@
-"""Counts what rules make due, from quorum listings and in bounded time."""
+"""Counts what lifecycle rules would delete from a bucket now, so that a user can preview them.
+
+The count reads quorum listings. If it runs out of time or loses its quorum, it returns a lower bound.
+"""
 
 import asyncio
 from collections import Counter
@@ -20,7 +23,7 @@ PAGE_ROWS = 1000
 
 
 class DueCounter:
-    """One count in one bucket."""
+    """Makes one count of the objects, old versions and incomplete uploads that are due in a bucket."""
 
     def __init__(
         self, services: PassServices, lister: ListingReader, bucket: str, rules: Lifecycle, now_ms: int
@@ -35,22 +38,23 @@ class DueCounter:
     async def count(self) -> DueCount:
         """Return the count. Raises NotFound."""
         buckets = self._services.buckets
-        found = self._found
+        totals = self._found
         quorum = buckets.quorum(await buckets.find(self._bucket))
         is_complete = True
         try:
             # Side by side, so that many objects do not hide the versions that are due.
             async with asyncio.timeout(COUNT_S_MAX):
                 parts = self._objects(quorum), self._versions(quorum), self._uploads()
-                for error in filter(None, await asyncio.gather(*parts, return_exceptions=True)):
-                    raise error
+                for error in await asyncio.gather(*parts, return_exceptions=True):
+                    if error is not None:
+                        raise error
         except (TimeoutError, QuorumError, Overloaded):
             is_complete = False
-        return DueCount(found["objects"], found["versions"], found["uploads"], found["bytes"], is_complete)
+        return DueCount(totals["objects"], totals["versions"], totals["uploads"], totals["bytes"], is_complete)
 
-    def _add(self, what: str, due: Due | None, size_bytes: int = 0) -> None:
+    def _add(self, kind: str, due: Due | None, size_bytes: int = 0) -> None:
         if due is not None and due.unix_ms <= self._now_ms:
-            self._found[what] += 1
+            self._found[kind] += 1
             self._found["bytes"] += size_bytes
 
     async def _objects(self, quorum: QuorumPolicy) -> None:
@@ -69,19 +73,22 @@ class DueCounter:
             return
         for prefix in self._rules.history_prefixes():
             async for page in candidates(services.versions, self._bucket, prefix, START, quorum, to_the_end=True):
-                for one in page:
-                    self._add("versions", one.due(self._rules, services.counted_ms), one.version.size_bytes)
+                for candidate in page:
+                    self._add("versions", candidate.due(self._rules, services.counted_ms), candidate.version.size_bytes)
 
     async def _uploads(self) -> None:
+        """Count the incomplete multipart uploads that are due."""
         uploads = OpenUploads(self._lister, self._services.policy)
         for prefix in self._rules.upload_prefixes():
             after = None
             has_more = True
             while has_more:
                 page, has_more = await uploads.page(self._bucket, prefix, "", after, PAGE_ROWS)
-                for one in page:
-                    self._add("uploads", self._rules.upload_due(one.path, self._services.counted_ms(one.began_unix_ms)))
-                    after = one
+                for upload in page:
+                    self._add(
+                        "uploads", self._rules.upload_due(upload.path, self._services.counted_ms(upload.began_unix_ms))
+                    )
+                    after = upload
 
 
 def due_in_words(bucket: str, due: DueCount, *, keeps_versions: bool) -> str:
@@ -100,4 +107,5 @@ def due_in_words(bucket: str, due: DueCount, *, keeps_versions: bool) -> str:
         effect = "the objects stay as old versions"
         if due.versions or due.uploads:
             effect += ", but deleting the rest is final"
-    return f"already due in {bucket}: {'' if due.is_complete else 'at least '}{' and '.join(parts)}; {effect}"
+    qualifier = "" if due.is_complete else "at least "
+    return f"already due in {bucket}: {qualifier}{' and '.join(parts)}; {effect}"

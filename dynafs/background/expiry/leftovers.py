@@ -1,4 +1,8 @@
-"""Deletes records of the cluster's own that clients left behind, such as uploads that were never completed."""
+"""The `expiry` job: deletes the internal records that clients have left behind, after a fixed lifetime.
+
+These are the records of multipart uploads and their parts, and the stored outcomes of idempotent writes. Each node
+looks for them in its own index, and confirms their age at a quorum before it deletes them.
+"""
 
 from functools import partial
 
@@ -26,7 +30,7 @@ from dynafs.ports import Store
 from dynafs.quorum import QuorumPolicy
 
 INTERVAL_S = 3600.0
-#: Pages for which old records wait for more of their kind.
+#: Most pages that are read while old records wait for their batch to fill.
 WAITING_PAGES_MAX = 64
 #: {bucket: seconds after which a record that was not written again is deleted}
 LIFETIMES_S = {UPLOADS_BUCKET: LIFETIME_S, OUTCOMES_BUCKET: KEPT_S}
@@ -35,7 +39,7 @@ UPLOAD_RULE = f"uploads-last-{LIFETIME_S // 86_400}-days"
 
 
 class LeftoverKeeper:
-    """Deletes the old records of `LIFETIMES_S` that this node owns first."""
+    """Deletes the old records in the buckets of `LIFETIMES_S` of which this node is the first live owner."""
 
     def __init__(
         self,
@@ -64,6 +68,7 @@ class LeftoverKeeper:
         self.problems = self._pace.backlog.problems
 
     async def _expire(self, job: Job) -> None:
+        """Go through the internal buckets, from where the last run was interrupted."""
         if self._pauses.defers(job):
             return
         await self._clocks.learn_early_dates()
@@ -76,7 +81,7 @@ class LeftoverKeeper:
             self._pace.backlog.end_run()
 
     async def _expire_in(self, bucket: str, after: str) -> None:
-        """Delete the old records of a bucket, after a path."""
+        """Delete the records of a bucket, after a path, that are old by a time that other nodes have checked."""
         now_ms = await self._committer.checked_wall_ms(FileName(bucket, "").key, self._policy)
         oldest_ms = now_ms - LIFETIMES_S[bucket] * 1000
 
@@ -85,17 +90,18 @@ class LeftoverKeeper:
 
         await self._own.begin(bucket)
         keys: list[bytes] = []
-        waited = 0
+        pages_waited = 0
         async for page in self._own.pages(bucket, "", after):
             old = [name.key for name, version in page.files if is_old(name.key, version)]
             await self._pace.end_page(len(old))
             keys = keys + old
-            waited = waited + 1
-            if not keys or len(keys) + PAGE_FILES > WIDTH_MAX or waited >= WAITING_PAGES_MAX:
+            pages_waited += 1
+            is_batch_full = len(keys) + PAGE_FILES > WIDTH_MAX
+            if not keys or is_batch_full or pages_waited >= WAITING_PAGES_MAX:
                 await self._delete_all(keys, is_old)
                 await Bookmark(bucket, path=page.after).save(self.job)
                 keys = []
-                waited = 0
+                pages_waited = 0
         await self._delete_all(keys, is_old)
 
     def _written_ms(self, name: FileName, version: Version) -> int:
@@ -122,6 +128,7 @@ class LeftoverKeeper:
                 self._note(FileName.from_key(key), judged.get(key), outcome)
 
     def _note(self, name: FileName, version: Version | None, outcome: Receipt | DynafsError) -> None:
+        """Count the outcome of a delete, and audit it if the record was an unfinished upload."""
         error = outcome if isinstance(outcome, DynafsError) else None
         if error is None:
             self.job.status.items += 1
@@ -131,6 +138,7 @@ class LeftoverKeeper:
             self._audit.add(Expired(EXPIRE_UPLOAD, upload.name, name.path), UPLOAD_RULE, error)
 
     async def _delete(self, is_old: Chooses, key: bytes) -> Receipt:
+        """Delete one record if a quorum read finds its newest version old. Raises NotFound otherwise."""
         name = FileName.from_key(key)
         if not is_old(key, await self._files.newest(name, self._policy)):
             raise NotFound("file", str(name))

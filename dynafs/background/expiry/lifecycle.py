@@ -46,12 +46,12 @@ from dynafs.wire import features
 INTERVAL_S = 3600.0
 #: Time in which a run should end. Rules count in days.
 WITHIN_S = 6 * 3600.0
-#: A requested run that begins later than this leaves the waits that have begun since the request.
+#: A requested run ends the waits of new rules, except those that began more than this long after the request.
 PROMPT_S = 5.0
 
 
 class LifecycleKeeper:
-    """Applies the rules of all buckets to the files that this node owns first."""
+    """Applies the rules of all buckets to the files of which this node is the first live owner."""
 
     def __init__(
         self,
@@ -80,14 +80,16 @@ class LifecycleKeeper:
         self.problems = self._pace.backlog.problems
 
     async def find(self, bucket: str) -> Lifecycle:
-        """Return the rules of a bucket for what is only shown: a few seconds old, older while they cannot be read."""
+        """Return the rules of a bucket, for display only: a few seconds old, or older while they cannot be read."""
         return Lifecycle.of(await self._settings.shown(bucket))
 
     async def set(
         self, bucket: str, rules: Lifecycle, condition: WriteCondition | None = None, *, keeps_filtered: bool = False
     ) -> None:
-        """Replace the rules of a bucket. Raises RequestInvalid for rules that contradict each other, NotSupported for
-        those that would delete files of an available bucket, NotSafe, and what `BucketSettings.change` raises.
+        """Replace the rules of a bucket.
+
+        Raises RequestInvalid for rules that contradict each other, NotSupported for those that would delete files of an
+        available bucket, NotSafe, and what `BucketSettings.change` raises.
 
         keeps_filtered: see `Lifecycle.keeping_filtered`.
         """
@@ -102,30 +104,36 @@ class LifecycleKeeper:
         await self._settings.change(bucket, SETTING, value if keeps_filtered else stored, condition)
 
     def _on_change(self) -> None:
+        """Schedule a run for changed rules: at once if a user has ordered it, else after the hold at start-up."""
         self.job.run_soon(0.0 if any(self.changes.pending.values()) else self._pauses.hold_s)
 
     async def _apply(self, job: Job) -> None:
+        """Run the job once: first the buckets whose rules have changed, then the others from the stored bookmark on.
+
+        Shortly after the node's start, only the changes that a user has ordered are applied.
+        """
         start = Bookmark.of(job)
-        is_early = self._pauses.defers(job)
+        has_just_started = self._pauses.defers(job)
         try:
             if job.is_requested:
                 await self.waits.end_all(1000 * (job.requested_ago_s - PROMPT_S))
-            done = await self._apply_changed(start, only_ordered=is_early)
-            if is_early:
+            done_buckets = await self._apply_changed(start, only_ordered=has_just_started)
+            if has_just_started:
                 return
             async for bucket, rules in self._ruled_buckets():
-                if bucket < start.bucket or bucket in done:
+                if bucket < start.bucket or bucket in done_buckets:
                     continue
                 async with aclosing(self._pass(bucket, rules).run(start)) as bookmarks:
                     async for bookmark in bookmarks:
                         await bookmark.save(job)
-                        done |= await self._apply_changed(bookmark)
-                        if bucket in done:
+                        done_buckets |= await self._apply_changed(bookmark)
+                        if bucket in done_buckets:
                             break
         finally:
             self._pace.backlog.end_run()
 
     async def _ruled_buckets(self) -> AsyncIterator[tuple[str, DatedRules]]:
+        """Yield each bucket that has rules, with those rules and the dates on which they were set."""
         async for page in self.waits.ruled_buckets():
             if page:
                 await self._clocks.learn_early_dates()
@@ -138,7 +146,11 @@ class LifecycleKeeper:
                 yield bucket, rules
 
     async def _apply_changed(self, reached: Bookmark, *, only_ordered: bool = False) -> frozenset[str]:
-        """Apply the rules that have changed, and return their buckets. reached: by the run, which stays there."""
+        """Apply the rules that have changed, and return their buckets.
+
+        reached: the position of the regular run, which stays the stored one meanwhile.
+        only_ordered: whether to skip the changes that no user has ordered to be applied now.
+        """
         pending = self.changes.pending
         self.changes.pending = {}
         changed = [bucket for bucket, is_ordered in pending.items() if is_ordered or not only_ordered]

@@ -1,4 +1,8 @@
-"""The files that one node judges: those in its own index of which it is the first owner that is up."""
+"""Lists one node's share of the files that the expiry jobs examine.
+
+Each file falls to the first of its owners that is up. So the nodes divide the work without coordination, and each finds
+its share in its local index.
+"""
 
 from collections.abc import AsyncIterator
 from typing import NamedTuple
@@ -16,14 +20,18 @@ PAGE_FILES = 64
 
 
 class OwnPage(NamedTuple):
-    """files: with their newest versions; there may be none. after: the path after which the next page begins."""
+    """One page of a node's share.
+
+    files: the names with their newest local versions. It may be empty although more pages follow.
+    after: the path after which the next page begins.
+    """
 
     files: list[tuple[FileName, Version]]
     after: str
 
 
 class OwnFiles:
-    """Reads them on behalf of a job. Other owners may have newer versions."""
+    """Reads this node's share on behalf of a job. Other owners may have newer versions."""
 
     def __init__(self, cluster: Cluster, store: Store, job: Job) -> None:
         self._cluster = cluster
@@ -31,7 +39,7 @@ class OwnFiles:
         self._job = job
 
     def is_own(self, name: FileName) -> bool:
-        """Return whether this node is the first owner of a name that is up."""
+        """Return whether this node is the first live owner of a name."""
         return self._cluster.first_live_owner(file_hash(name.key)) == self._cluster.me
 
     async def begin(self, bucket: str) -> None:
@@ -42,8 +50,10 @@ class OwnFiles:
     async def pages(
         self, bucket: str, prefix: str, after: str, *, with_markers: bool = False
     ) -> AsyncIterator[OwnPage]:
-        """Yield the files under a prefix and after a path, in at least one page. with_markers: also delete markers.
-        Raises StoreError."""
+        """Yield the files under a prefix and after a path, in at least one page. Raises StoreError.
+
+        with_markers: whether to include files whose newest version is a delete marker.
+        """
         is_end = False
         while not is_end:
             paths = PathRange(prefix, "", after.encode(), PAGE_FILES)

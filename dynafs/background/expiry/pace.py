@@ -1,7 +1,8 @@
-"""The pace of a job that deletes.
+"""Limits the speed of the expiry jobs, so that they keep up with writers without slowing clients down.
 
-Looking for what is due is routine work, with its small budget. Deleting is not: its amount follows what clients write,
-so it has to keep up with them. It gives way to the clients of any node, but only as far as a requested run does.
+Looking for what is due is routine work, and is charged to the node's small budget for that. Deleting is not: its amount
+follows what clients write. After each group of deletes, the job sleeps long enough to keep to a *share* of the time.
+That share shrinks while the clients of any node are slowed, but not below that of a run that an operator requests.
 """
 
 import asyncio
@@ -30,9 +31,12 @@ class Pace:
         self.backlog = Backlog(job.status.name, node, partial(job.run_soon, 0.0))
 
     async def end_page(self, due: int) -> None:
-        """End a step of the search, which has found so many things to delete."""
+        """Count the `due` items that a page of the search has found. Only a page without any is routine work."""
         self.backlog.run.due += due
-        await (self._end_free_step() if due else self.job.step())
+        if due:
+            await self._end_free_step()
+        else:
+            await self.job.step()
 
     @asynccontextmanager
     async def deleting(self) -> AsyncIterator[None]:
@@ -43,7 +47,9 @@ class Pace:
         began_s = now_s()
         yield
         share = self.job.use_share(max(self._throttle.share(), REQUESTED_SHARE_MIN))
-        await asyncio.sleep(PAUSE_S + min((now_s() - began_s) * (1 / share - 1), STEP_PAUSE_S_MAX))
+        worked_s = now_s() - began_s
+        rest_s = worked_s * (1 / share - 1)
+        await asyncio.sleep(PAUSE_S + min(rest_s, STEP_PAUSE_S_MAX))
         self.backlog.run.deleting_s += now_s() - began_s
         await self._end_free_step()
 

@@ -1,5 +1,8 @@
 """An operator's pause of the jobs that delete by age. It holds for the whole cluster, and across restarts.
 
+An *order* is a pause or a resume with a number, and the highest number wins. This module also *holds* the same jobs
+back for a while after the node starts.
+
 Problem: each node deletes its own share and that of nodes that are down, so a pause of one node protects nothing. A
 node may be away when the order is given.
 
@@ -56,7 +59,7 @@ class Pauses:
         dispatcher.register(SharePauses, lambda _, request, _body: self._serve(request))
 
     def guard(self, job: Job) -> None:
-        """Hold a new job back as is due after a start."""
+        """Postpone a newly added job until the hold at start-up is over, and pause it if a stored order says so."""
         job.postpone(self.hold_s)
         if self.is_paused(job.status.name):
             job.pause()
@@ -106,12 +109,15 @@ class Pauses:
         await self._share()
 
     async def _share(self) -> tuple[list[str], dict[str, str]]:
-        """Return the members that have stored this node's orders or are too old to, and {each other one: why}."""
+        """Exchange orders with all members that are up, and store the latest.
+
+        Returns the members that have stored this node's orders or are too old to, and {each other member: why not}.
+        """
         cluster = self._cluster
         members = sorted({cluster.me, *cluster.required})
         up = list(filter(cluster.is_up, members))
-        newer = [node for node in up if cluster.supports(node, SharePauses, unknown="new")]
-        asked = await cluster.ask_all(newer, SharePauses(dict(self._orders)))
+        supporting = [node for node in up if cluster.supports(node, SharePauses, unknown="new")]
+        asked = await cluster.ask_all(supporting, SharePauses(dict(self._orders)))
         for answer in asked.replies.values():
             self._learn(answer.message.orders)
         await self._save()
@@ -124,8 +130,10 @@ class Pauses:
         return Answer(KnownPauses(dict(self._orders)))
 
     def _learn(self, orders: Mapping[str, PauseOrder]) -> None:
+        """Adopt the orders that are newer than this node's, and pause or resume their jobs."""
         for name in EXPIRING_JOBS:
-            if (order := orders.get(name, _NO_ORDER)) > self._orders.get(name, _NO_ORDER):
+            order = orders.get(name, _NO_ORDER)
+            if order > self._orders.get(name, _NO_ORDER):
                 self._orders[name] = order
                 if order.is_paused:
                     self._jobs[name].pause()

@@ -1,4 +1,4 @@
-"""Tells all nodes when the rules of a bucket have changed, so that they need not wait for their next run.
+"""Tells all nodes when the lifecycle rules of a bucket have changed, so that they need not wait for their next run.
 
 Any change of the settings of a bucket with rules counts, through whichever API it came. Nothing depends on the message:
 a node that misses it, or is too old for it, applies the rules by its schedule.
@@ -45,7 +45,7 @@ class RuleChanges:
 
     @property
     def older_nodes(self) -> list[str]:
-        """The members that apply a change without a wait."""
+        """The members of an earlier release, which apply a new rule without its waiting period."""
         return self._cluster.lacking(StartRules, unknown="new")
 
     def _receive(self, request: ApplyRules | StartRules) -> Answer[Stored]:
@@ -60,6 +60,7 @@ class RuleChanges:
             self.tasks.begin(self._announce(bucket))
 
     async def _announce(self, bucket: str) -> None:
+        """Tell all nodes of a change if the bucket has rules, after a delay that gathers further changes."""
         await asyncio.sleep(DELAY_S)
         self._delayed.remove(bucket)
         with suppress(DynafsError):
@@ -71,11 +72,16 @@ class RuleChanges:
         await self._tell_all(bucket, is_ordered=True)
 
     async def _tell_all(self, bucket: str, *, is_ordered: bool) -> None:
+        """Send each live member the best request that its release supports.
+
+        is_ordered: whether the rules are to be applied at once, even by a node that has just started.
+        """
         cluster = self._cluster
         calls = {}
         requests = (StartRules(bucket), ApplyRules(bucket)) if is_ordered else (ApplyRules(bucket),)
         for node in filter(cluster.is_up, dict.fromkeys([cluster.me, *cluster.required])):
-            known = (one for one in requests if node == cluster.me or cluster.supports(node, type(one), unknown="old"))
-            if (request := next(known, None)) is not None:
-                calls[node] = cluster.call(node, request)
+            for request in requests:
+                if node == cluster.me or cluster.supports(node, type(request), unknown="old"):
+                    calls[node] = cluster.call(node, request)
+                    break
         await poll(calls)

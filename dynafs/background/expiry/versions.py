@@ -32,7 +32,8 @@ BEFORE_ALL_IDS = internal_id(NUMBER_MAX, b"")
 class Candidate(NamedTuple):
     """A noncurrent version, or a delete marker that is all that is left of its file.
 
-    replaced_ms: when its successor was created, None for such a marker. newer: noncurrent versions above it.
+    replaced_ms: when its successor was created; None for such a marker.
+    newer: the number of newer noncurrent versions of the file.
     """
 
     name: FileName
@@ -41,8 +42,10 @@ class Candidate(NamedTuple):
     newer: int = 0
 
     def due(self, rules: Lifecycle, counted_ms: Callable[[int], int]) -> Due | None:
-        """Return when it is removed: not before its retention ends, and never under a legal hold. counted_ms: see
-        `LastRun`."""
+        """Return when the rules remove it: not before its retention ends, and never (None) under a legal hold.
+
+        counted_ms: returns the time from which an age counts, which corrects a date from a clock that was behind.
+        """
         if self.replaced_ms is None:
             return rules.marker_due(self.name.path, counted_ms(self.version.modified_ms))
         due = rules.version_due(self.name.path, counted_ms(self.replaced_ms), self.newer, self.version)
@@ -63,7 +66,7 @@ class Candidate(NamedTuple):
 
 
 def _is_boundary(name: FileName) -> bool:
-    # The start of the hash selects the owners.
+    # This uses the end of the hash, because its start selects the owners.
     return int.from_bytes(file_hash(name.key)[-4:], "big") % SLICE_RECORDS == 0
 
 
@@ -80,23 +83,29 @@ def ranges_in(page: OwnPage) -> list[Position]:
 async def candidates(
     lister: VersionLister, bucket: str, prefix: str, start: Position, policy: QuorumPolicy, *, to_the_end: bool = False
 ) -> AsyncIterator[list[Candidate]]:
-    """Yield the candidates of one range, a page at a time. to_the_end: and of all later ones. Raises ReadQuorumLost."""
+    """Yield the candidates of the range that begins at `start`, a page at a time. Raises ReadQuorumLost.
+
+    to_the_end: whether to continue through all later ranges.
+    """
     after: Position | None = start
-    replaced_ms = newer = 0
+    # A file's versions are listed newest first, so these two carry over from each version to the next older one.
+    replaced_ms = 0
+    newer = 0
     while after is not None:
         page = await lister.page(bucket, prefix, "", after, PAGE_VERSIONS, policy)
-        found = []
+        page_candidates = []
         after = page.after
-        for one in page.versions:
-            name = FileName(bucket, one.path)
-            history = one.version.history
-            if not to_the_end and one.is_latest and one.path != start.path and _is_boundary(name):
+        for listed in page.versions:
+            name = FileName(bucket, listed.path)
+            history = listed.version.history
+            begins_another_file = listed.is_latest and listed.path != start.path
+            if not to_the_end and begins_another_file and _is_boundary(name):
                 after = None
                 break
-            if not one.is_latest:
-                found.append(Candidate(name, one.version, replaced_ms, newer))
+            if not listed.is_latest:
+                page_candidates.append(Candidate(name, listed.version, replaced_ms, newer))
             elif history is not None and history.is_marker and not history.older:
-                found.append(Candidate(name, one.version))
-            replaced_ms = one.version.modified_ms
-            newer = 0 if one.is_latest else newer + 1
-        yield found
+                page_candidates.append(Candidate(name, listed.version))
+            replaced_ms = listed.version.modified_ms
+            newer = 0 if listed.is_latest else newer + 1
+        yield page_candidates

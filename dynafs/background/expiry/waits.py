@@ -1,4 +1,9 @@
-"""What users ask and order about rules that wait (`files.dated_rules`). The guard itself is in `bucket_pass`."""
+"""Shows, previews and ends the waiting period of lifecycle rules.
+
+A rule that deletes more than before takes effect only after a *wait*, so that a mistake can be undone. For that, rules
+are split into *clauses*, each stored with the date on which it was set (`files.dated_rules`). This module serves the
+requests of users about those waits; `bucket_pass` enforces them.
+"""
 
 import asyncio
 import math
@@ -49,7 +54,9 @@ class RuleWaits:
         while after is not None:
             page = await self._lister.page("", "", "", after, PAGE_BUCKETS, self._services.policy)
             yield [
-                (name, one) for name, one in page.files if SETTING in one.metadata or Lifecycle.of(one.metadata).rules
+                (name, record)
+                for name, record in page.files
+                if SETTING in record.metadata or Lifecycle.of(record.metadata).rules
             ]
             after = page.after
 
@@ -58,11 +65,12 @@ class RuleWaits:
         return self._described(await self._settings.dated_rules(bucket), await self._clocks.steady_ms())
 
     def _described(self, dated: DatedRules, now_ms: int) -> RuleWait:
+        """Return the API's description of the clauses that still wait at a time."""
         lasts = self._dates.lasts_at(now_ms)
         waiting = dated.waiting(lasts)
         return RuleWait(
-            list(dict.fromkeys(one.clause.id for one in waiting)),
-            max((self._dates.end_ms(one.since_ms) for one in waiting), default=None),
+            list(dict.fromkeys(dated_clause.clause.id for dated_clause in waiting)),
+            max((self._dates.end_ms(dated_clause.since_ms) for dated_clause in waiting), default=None),
             dated.without_waits(lasts),
             dated.waits_for_suspension(lasts),
             self._job.status.is_paused,
@@ -70,7 +78,10 @@ class RuleWaits:
         )
 
     async def preview(self, bucket: str, change: RuleProposal, *, may_list: bool = True) -> RulePreview:
-        """Return what a change would do. Raises NotFound, ReadQuorumLost, and what `Lifecycle.check_for` raises."""
+        """Return what a change would do. Raises NotFound, ReadQuorumLost, and what `Lifecycle.check_for` raises.
+
+        may_list: whether the caller may list the bucket. If not, nothing is counted.
+        """
         settings = await self._settings.read(bucket)
         before = await self._settings.dated_rules(bucket)
         rules = Lifecycle.of(settings) if change.rules is UNSET else Lifecycle(change.rules)
@@ -89,20 +100,34 @@ class RuleWaits:
         return RulePreview(bucket, rules, wait, due, summary)
 
     def _needs_count(self, before: DatedRules, after: DatedRules, now_ms: int) -> bool:
-        """A changed clause that waits is counted even if it narrows another: that one may have been a slip too."""
+        """Return whether a change has a deleting clause that waits, or that no earlier clause includes.
+
+        One that waits is counted even if it narrows another, since that one may have been a mistake too.
+        """
         lasts = self._dates.lasts_at(now_ms)
-        changed = (one for one in after.current if deletes(one.clause) and one not in before.current)
-        return any(one.waits(lasts) or not any(old.includes(one) for old in before.current) for one in changed)
+        for new in after.current:
+            if not deletes(new.clause) or new in before.current:
+                continue
+            if new.waits(lasts) or not any(old.includes(new) for old in before.current):
+                return True
+        return False
 
     async def end(self, bucket: str, rules: Lifecycle) -> None:
-        """End the wait of the clauses that these rules include, and have all nodes apply them. What another client has
-        stored meanwhile keeps waiting. Raises what `BucketSettings.update` raises."""
+        """End the wait of the clauses that these rules include, and have all nodes apply them.
+
+        What another client has stored meanwhile keeps waiting. Raises what `BucketSettings.update` raises.
+        """
         await self.store_dates(bucket)
-        await self._settings.update(bucket, lambda now: {SETTING: DatedRules.of(now).confirming(rules).stored})
+        await self._settings.update(
+            bucket, lambda settings: {SETTING: DatedRules.of(settings).confirming(rules).stored}
+        )
         await self._changes.announce_now(bucket)
 
     async def store_dates(self, bucket: str) -> None:
-        """Store the dates of rules that an older node has stored. Raises what `BucketSettings.update` raises."""
+        """Add the missing dates to rules that an older node has stored.
+
+        Any update of the settings does that, even an empty one. Raises what `BucketSettings.update` raises.
+        """
         await self._settings.update(bucket, lambda _: {})
 
     async def end_all(self, age_ms: float) -> None:
@@ -111,29 +136,33 @@ class RuleWaits:
         async for page in self.ruled_buckets():
             for bucket, record in page:
                 waiting = self._dates.of(record).waiting(self._dates.lasts_at(now_ms))
-                if clauses := tuple(one.clause for one in waiting if max(now_ms - one.since_ms, 0) >= age_ms):
-                    try:
-                        await self.end(bucket, Lifecycle(clauses))
-                    except DynafsError as error:
-                        self._job.note(error)
+                clauses = tuple(dated.clause for dated in waiting if max(now_ms - dated.since_ms, 0) >= age_ms)
+                if not clauses:
+                    continue
+                try:
+                    await self.end(bucket, Lifecycle(clauses))
+                except DynafsError as error:
+                    self._job.note(error)
 
     async def in_words(self) -> list[str]:
-        """Return the lines of the status, the latest change first."""
+        """Return the lines about waiting rules for `dynafs status`, the latest change first."""
         waits: dict[str, RuleWait] = {}
-        more = []
+        closing_lines = []
         now_ms = 0
         try:
             async with asyncio.timeout(STATUS_WAIT_S):
                 now_ms = await self._clocks.steady_ms()
                 async for page in self.ruled_buckets():
-                    found = ((bucket, self._described(self._dates.of(record), now_ms)) for bucket, record in page)
-                    waits |= {bucket: wait for bucket, wait in found if wait.rule_ids}
+                    for bucket, record in page:
+                        wait = self._described(self._dates.of(record), now_ms)
+                        if wait.rule_ids:
+                            waits[bucket] = wait
         except (TimeoutError, DynafsError):
-            more.append("not all buckets could be read; `dynafs lifecycle BUCKET` shows whether a rule waits")
+            closing_lines.append("not all buckets could be read; `dynafs lifecycle BUCKET` shows whether a rule waits")
         names = sorted(waits, key=lambda name: -(waits[name].until_unix_ms or 0))
         if names[LINES_MAX:]:
-            more.append(f"rules also wait in {', '.join(sorted(names[LINES_MAX:]))}")
-        return [*(_line(name, waits[name], now_ms) for name in names[:LINES_MAX]), *more]
+            closing_lines.append(f"rules also wait in {', '.join(sorted(names[LINES_MAX:]))}")
+        return [*(_line(name, waits[name], now_ms) for name in names[:LINES_MAX]), *closing_lines]
 
 
 def _caveat(wait: RuleWait) -> str:
@@ -141,6 +170,7 @@ def _caveat(wait: RuleWait) -> str:
 
 
 def _line(bucket: str, wait: RuleWait, now_ms: int) -> str:
+    """Return the status line for one bucket."""
     # Without the ids of the rules: clients choose those, and could pass them off as advice.
     minutes = math.ceil(((wait.until_unix_ms or now_ms) - now_ms) / 60_000)
     left = counted(minutes, "minute") if minutes < 120 else counted(round(minutes / 60), "hour")
