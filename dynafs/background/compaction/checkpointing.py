@@ -1,6 +1,16 @@
-"""The job that takes checkpoints of the index while no other node has its records."""
+"""The `checkpoint` job: keeps a verified copy of the index on a node whose records have no other replica (N = 1).
+
+A checkpoint is taken at a regular interval, and after each ring change. Three things change that schedule:
+
+- A reclaim is about to remove chunks that the checkpoint lists, so it asks for a new one first (`renew`).
+- Compaction has shrunk the index, but the deleted small files still take space in the checkpoint (`follow`).
+- The disk is full, and a checkpoint in progress keeps compaction from freeing space, so it is aborted (`give_way`).
+
+This module decides when, and how fast. `storage.checkpoints` writes the files.
+"""
 
 import asyncio
+from collections.abc import Generator
 from concurrent.futures import ThreadPoolExecutor
 
 from dynafs.background.repair.job_runs import POLL_S, check_not_paused, run_to_end
@@ -46,16 +56,31 @@ class Checkpointer:
         self._clock = clock
         self._progress = store.progress
         self._interval_s = 0.0
-        #: of the disk when the last checkpoint of this run began
+        #: the disk's write position when this process began its last checkpoint; None if a new one is needed anyway
         self._position: Position | None = None
-        #: size of the latest checkpoint if it is renewed regularly, and the dead bytes that have left the index since
-        self._size_bytes = self._dropped_bytes = 0
-        self._is_taking = self._must_give_way = self._is_hurried = self._lacks_room = False
-        #: how often `renew` was called: in all, before the last run that has ended, and before the last good one
-        self._renewals = self._tried_renewals = self._done_renewals = 0
+        #: size of the latest checkpoint; 0 if there is none, or if checkpoints are taken only on request
+        self._size_bytes = 0
+        #: dead bytes that compaction has removed from the index since that checkpoint began
+        self._dropped_bytes = 0
+        self._is_taking = False
+        #: whether the checkpoint in progress must abort at its next step
+        self._must_give_way = False
+        #: whether to copy at full speed, because the space of the previous checkpoint is needed
+        self._is_hurried = False
+        #: whether the last attempt has failed for lack of space
+        self._lacks_room = False
+        #: number of renewals that were requested
+        self._renewals = 0
+        #: how many of them came before the start of the last run that has ended
+        self._tried_renewals = 0
+        #: how many of them came before the start of the last successful run
+        self._done_renewals = 0
 
     def schedule(self, jobs: JobRegistry, interval_s: float) -> None:
-        """Add the job if the node needs it. interval_s: 0 to run only on request."""
+        """Add the job, or remove all checkpoints if the ring has N > 1, since peers then hold the records.
+
+        interval_s: the time between regular checkpoints, or 0 to take them only on request.
+        """
         if self._register.state.ring.n > 1:
             self._writer.remove_all()
             return
@@ -73,6 +98,7 @@ class Checkpointer:
             due_s = interval_s - (self._clock.wall_ms() - latest.taken_ms) / 1000
             self._size_bytes = self._writer.size_bytes()
             if self._size_bytes and self._writer.shared_tables():
+                # A file that it shares with the index would be damaged in both at once.
                 due_s = 0
         self._job.run_soon(min(due_s, interval_s))
 
@@ -84,15 +110,16 @@ class Checkpointer:
 
     @property
     def is_renewing(self) -> bool:
-        """Whether the first attempt at that is under way. If it fails, each compaction is followed by another."""
+        """Whether the first attempt after `renew` has yet to end. If it fails, each compaction starts another."""
         return self._tried_renewals < self._renewals and not self._job.status.is_paused
 
     @property
     def _is_outdated(self) -> bool:
+        """Whether a renewal was requested that no successful run has served yet."""
         return self._done_renewals < self._renewals
 
     async def give_way(self) -> None:
-        """See `IndexCopy`. Raises StoreFailed if the job is paused halfway."""
+        """Abort the checkpoint in progress, and wait for its end. Raises StoreFailed if the job is paused halfway."""
         self._must_give_way = True
         try:
             while self._is_taking:
@@ -102,17 +129,19 @@ class Checkpointer:
             self._must_give_way = False
 
     async def follow(self, job: Job, dead_bytes: int) -> int:
-        """See `IndexCopy`."""
+        """Replace the checkpoint after a compaction of the index, if that frees enough. Raises StoreError.
+
+        job: the compaction. If its run was requested, this call waits for the new checkpoint and returns the bytes
+            freed. Otherwise it only schedules the checkpoint, and returns 0.
+        dead_bytes: what the compaction has removed from the index since the last call.
+        """
         self._dropped_bytes += dead_bytes
         if self._is_outdated:
             self._job.run_soon()
         before_bytes = self._size_bytes
         is_filling = bool(self._store.reached_mark())
         excess_bytes = before_bytes - self._store.index_size_bytes()
-        # One that would not shrink may not fit, and frees nothing.
-        dead_bytes = max(excess_bytes, self._dropped_bytes) if job.is_requested and not is_filling else excess_bytes
-        share_min = URGENT_DEAD_SHARE if job.is_requested or is_filling else DEAD_SHARE
-        if not before_bytes or dead_bytes < max(share_min * before_bytes, 0 if job.is_requested else DEAD_BYTES_MIN):
+        if not self._is_worth_replacing(excess_bytes, is_requested=job.is_requested, is_filling=is_filling):
             if self._lacks_room and self._interval_s and not is_filling:
                 self._job.run_soon(FIRST_AFTER_S)
             return 0
@@ -127,11 +156,30 @@ class Checkpointer:
                 raise
         return max(before_bytes - self._size_bytes, 0)
 
+    def _is_worth_replacing(self, excess_bytes: int, *, is_requested: bool, is_filling: bool) -> bool:
+        """Return whether the checkpoint holds enough dead bytes to be replaced ahead of its schedule.
+
+        excess_bytes: how much larger it is than the index.
+        is_requested: whether an operator or a reclaim has started the compaction.
+        is_filling: whether the disk is above its soft watermark.
+        """
+        if not self._size_bytes:
+            return False
+        dead_bytes = excess_bytes
+        # A checkpoint that would not shrink frees nothing, and may not fit on a filling disk.
+        if is_requested and not is_filling:
+            dead_bytes = max(excess_bytes, self._dropped_bytes)
+        share_min = URGENT_DEAD_SHARE if is_requested or is_filling else DEAD_SHARE
+        bytes_min = 0 if is_requested else DEAD_BYTES_MIN
+        return dead_bytes >= max(share_min * self._size_bytes, bytes_min)
+
     async def _renew_for(self, job: Job) -> None:
         """Take a checkpoint now, and show its progress in another job too."""
 
         def show() -> None:
-            job.progress.advance(max((self._job.status.progress or 0) - (job.status.progress or 0), 0))
+            reached = self._job.status.progress or 0
+            shown = job.status.progress or 0
+            job.progress.advance(max(reached - shown, 0))
 
         await self.give_way()
         job.progress.begin("checkpoint", 1)
@@ -142,6 +190,7 @@ class Checkpointer:
             self._job.run_soon()
 
     async def _run(self, job: Job) -> None:
+        """Bring the checkpoint up to date. Once the ring has N > 1, remove it instead: peers then hold the records."""
         if self._register.state.ring.n > 1:
             await asyncio.to_thread(self._writer.remove_all)
             metrics.index_checkpoint.set(0)
@@ -149,9 +198,13 @@ class Checkpointer:
             self._lacks_room = False
             return
         if self._progress.doubt is not None:
-            # A loss must start its new generation first, or the good checkpoint would be replaced.
+            # The disk may have lost writes. Until it has started a new generation, the good checkpoint must stay.
             job.run_soon(FIRST_AFTER_S)
             return
+        await self._attempt(job)
+
+    async def _attempt(self, job: Job) -> None:
+        """Take a checkpoint if one is needed, report the outcome to the health status, and schedule the next run."""
         self._is_taking = True
         self._lacks_room = False
         renewals = self._renewals
@@ -186,23 +239,13 @@ class Checkpointer:
         return is_unchanged and not self._progress.has_changed and bool(await asyncio.to_thread(self._writer.latest))
 
     async def _take(self, job: Job) -> None:
-        loop = asyncio.get_running_loop()
+        """Write a new checkpoint, and note what it covers. The writer verifies it before it replaces the old one."""
         now_ms = self._clock.wall_ms()
         position = self._progress.position
         self._position = None
         steps = self._writer.take(now_ms, is_urgent=self._is_outdated)
         dropped_bytes = self._dropped_bytes
-        # It is copied, except for the tables of the previous checkpoint, and then verified.
-        job.progress.begin("index", 2 * self._store.index_size_bytes())
-        # One thread, so that the cleanup after a cancellation waits for the running step.
-        with ThreadPoolExecutor(1, thread_name_prefix="checkpoint") as thread:
-            try:
-                while size_bytes := await loop.run_in_executor(thread, lambda: next(steps, 0)):
-                    job.progress.advance(size_bytes)
-                    if not self._writer.is_separating:
-                        await self._step(job, size_bytes)
-            finally:
-                await loop.run_in_executor(thread, steps.close)
+        await self._run_steps(job, steps)
         self._position = position
         self._is_hurried = False
         self._dropped_bytes -= dropped_bytes
@@ -215,9 +258,26 @@ class Checkpointer:
         metrics.index_checkpoint.set(now_ms / 1000)
         log.info("checkpoint.taken")
 
+    async def _run_steps(self, job: Job, steps: Generator[int, None, None]) -> None:
+        """Run the writer's blocking steps in a thread. Each yields the bytes that it has copied or verified."""
+        loop = asyncio.get_running_loop()
+        # The index counts twice: it is copied, except for the tables of the previous checkpoint, and then verified.
+        job.progress.begin("index", 2 * self._store.index_size_bytes())
+        # One thread, so that the cleanup after a cancellation waits for the running step.
+        with ThreadPoolExecutor(1, thread_name_prefix="checkpoint") as thread:
+            try:
+                while size_bytes := await loop.run_in_executor(thread, lambda: next(steps, 0)):
+                    job.progress.advance(size_bytes)
+                    if not self._writer.is_separating:
+                        await self._step(job, size_bytes)
+            finally:
+                await loop.run_in_executor(thread, steps.close)
+
     async def _step(self, job: Job, size_bytes: int) -> None:
+        """Pause to keep to the rate limit. Raises _GaveWay if the checkpoint must abort."""
         if self._must_give_way:
             raise _GaveWay
-        if is_hurried := self._is_hurried or self._is_outdated:
+        is_hurried = self._is_hurried or self._is_outdated
+        if is_hurried:
             job.note_repair()
         await job.step(job.pace_s(size_bytes, HURRIED_BYTES_PER_S_MAX if is_hurried else RATE_BYTES_PER_S_MAX))

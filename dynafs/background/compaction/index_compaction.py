@@ -1,4 +1,9 @@
-"""Compaction of the index, which frees the space of deleted and overwritten small files."""
+"""Compaction of the index, which frees the space of deleted and overwritten small files.
+
+Small files are stored inside their records, so their old values stay in the index's table files until those are
+rewritten. The store divides the index into key ranges, called *slices*, and estimates the dead bytes in each. The
+storage engine drops only values that were overwritten or deleted, so a wrong estimate loses nothing.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -25,8 +30,10 @@ class IndexCopy(Protocol):
         ...
 
     async def follow(self, job: Job, dead_bytes: int) -> int:
-        """Replace the checkpoint if that is worth it, now that this much has left the index. A requested run waits for
-        that, and gets the freed bytes. Raises StoreError."""
+        """Replace the checkpoint if that is worthwhile, now that `dead_bytes` have left the index.
+
+        A requested run waits for that, and gets the number of freed bytes. Raises StoreError.
+        """
         ...
 
 
@@ -39,7 +46,7 @@ class IndexCompactor:
         self._job = job
         self._step = step
         self.copy: IndexCopy | None = None
-        #: by index and checkpoint, since the start
+        #: bytes freed in the index and its checkpoint since the node started
         self.freed_bytes = 0
         #: dead bytes that have left the index since the copy was last told
         self._dropped_bytes = 0
@@ -47,11 +54,14 @@ class IndexCompactor:
         self._spared_at: int | None = None
 
     async def compact(self, share_min: float, turn_s: float) -> bool:
-        """Compact the slices with this dead share for one turn; return whether all are done. Raises StoreError."""
+        """Compact the slices of which at least `share_min` is dead. Raises StoreError.
+
+        Returns False if `turn_s` has run out before all were done.
+        """
         loop = asyncio.get_running_loop()
         until_s = loop.time() + turn_s
         left_bytes = self._store.dead_index_bytes()
-        # Beyond that, it would only be chasing the writes of clients.
+        # Stop after what was dead at the start, or the loop would chase the writes of clients.
         while left_bytes >= 0:
             dead_bytes = await self._compact_once(share_min, 1 if self._store.reached_mark() else STEP_SLICES_MAX)
             if dead_bytes is None:
@@ -62,7 +72,10 @@ class IndexCompactor:
         return True
 
     async def compact_spare(self) -> None:
-        """Compact a few more slices, unless the disk is idle and should stay so. Raises StoreError."""
+        """Compact a few slices however little of them is dead. Raises StoreError.
+
+        Unless the run was requested, this waits for a record to be replaced, so that an idle disk can sleep.
+        """
         replaced_bytes = self._store.replaced_record_bytes()
         if replaced_bytes != self._spared_at or self._job.is_requested:
             for _ in range(SPARE_SLICES):
@@ -71,6 +84,7 @@ class IndexCompactor:
             self._spared_at = replaced_bytes
 
     async def _compact_once(self, share_min: float, slices_max: int) -> int | None:
+        """Compact up to `slices_max` slices; return their dead bytes, or None if no slice has enough of them."""
         store = self._store
         if self.copy is not None and store.is_full() and store.dead_index_bytes(share_min):
             await self.copy.give_way()
@@ -85,6 +99,7 @@ class IndexCompactor:
         return dead_bytes
 
     async def _attempt(self, share_min: float, slices_max: int) -> tuple[int, int] | None:
+        """Compact slices, with retries on a full disk; return their dead and total bytes, or None if none was due."""
         for _ in range(RETRIES_MAX):
             try:
                 return await self._store.compact_records(share_min, slices_max)
@@ -93,7 +108,7 @@ class IndexCompactor:
         return await self._store.compact_records(share_min, slices_max)
 
     async def update_copy(self) -> None:
-        """Let the checkpoint follow. Raises StoreError."""
+        """Tell the checkpoint how much the index has shrunk, so that it can be replaced. Raises StoreError."""
         if self.copy is not None:
             dead_bytes = self._dropped_bytes
             self._dropped_bytes = 0

@@ -1,5 +1,10 @@
 """Compaction: frees the dead space in segments and in the index, and compresses chunks.
 
+A *segment* is an append-only file of chunks, and a *slice* is a key range of the index. Their *dead* bytes are those
+that the index no longer uses. A segment is *pinned*, and must stay, while it holds a corrupt chunk that awaits repair.
+The soft and hard *marks* are the disk's watermarks. A *thorough* run also goes after small gains; there is about one
+per interval. This module only chooses the work: `segment_rewriter` and `index_compaction` remove the data.
+
 Rule: a segment, or a slice of the index, is rewritten when half of it is dead. Deletes start that within a minute.
 Above the soft mark and on demand, space matters more than write amplification: the emptiest are rewritten even if they
 are mostly live. A run chooses anew after each turn, so a cheap gain never waits for days behind expensive ones.
@@ -87,8 +92,13 @@ class Compactor:
         self._owed_bytes = int.from_bytes(store.fact(OWED_FACT) or b"")
         #: callers that wait in `free_now`
         self._demands = 0
-        #: of the current run
-        self._is_freeing = self._is_hurried = self._is_thorough = self._began_full = False
+        #: whether the current run is freeing space, as opposed to compressing
+        self._is_freeing = False
+        #: whether it works at `HURRIED_BYTES_PER_S_MAX`
+        self._is_hurried = False
+        self._is_thorough = False
+        #: whether the disk was full when it began
+        self._began_full = False
         #: when the last thorough run began
         self._thorough_s = -math.inf
         self.job.run_soon(0 if self._owed_bytes else SOON_S)
@@ -112,8 +122,10 @@ class Compactor:
         return sum(dead[number][0] for number in due) + self._store.dead_index_bytes(DEAD_SHARE)
 
     async def free_now(self) -> int:
-        """Free the dead space even in mostly live and open segments, in the index and in the checkpoint. Return about
-        how many bytes that gave back. Raises StoreFailed with the cause if the job fails or is paused."""
+        """Free the dead space even in mostly live and open segments, in the index and in the checkpoint.
+
+        Returns about how many bytes were freed. Raises StoreFailed with the cause if the job fails or is paused.
+        """
         before_bytes = self._freed_bytes
         self._demands += 1
         try:
@@ -153,12 +165,14 @@ class Compactor:
         self.job.run_soon(FULL_SOON_S if self._store.is_full() else SOON_S)
 
     async def _step(self, size_bytes: int) -> None:
+        """Pause after rewriting some bytes, to keep to the rate limit."""
         if self._is_freeing:
             self.job.note_repair()
         bytes_per_s = HURRIED_BYTES_PER_S_MAX if self._is_hurried else RATE_BYTES_PER_S_MAX
         await self.job.step(self.job.pace_s(size_bytes, bytes_per_s))
 
     async def _compact(self, job: Job) -> None:
+        """Run the job once: free dead space, let the checkpoint shrink too, and then compress."""
         now_s = asyncio.get_running_loop().time()
         # Half, because the interval is jittered.
         self._is_thorough = job.is_requested or now_s - self._thorough_s >= self._interval_s / 2
@@ -170,7 +184,8 @@ class Compactor:
                 self._thorough_s = now_s
                 await self._noting(self.index.compact_spare())
         finally:
-            self._is_freeing = self._is_hurried = False
+            self._is_freeing = False
+            self._is_hurried = False
             metrics.dead_bytes.set(self.dead_bytes or 0)
         await self._noting(self.index.update_copy())
         if job.has_error and self._store.reached_mark():
@@ -180,31 +195,33 @@ class Compactor:
             await self._compress_some(job, usages)
 
     async def _free(self) -> list[SegmentUsage]:
-        """Free dead space in turns, until what was due at first is done. Return the segments that are left."""
+        """Alternate between segments and the index until what was due at first is done; return the segments left."""
         store = self._store
         owed_bytes = self._owed_now()
         usages = await segment_usage(store, self.job)
         owed = self._choose_owed(usages, owed_bytes)
         due = self._choose(usages, owed)
         index_bytes = store.dead_index_bytes(self._index_share())
-        due_bytes = index_bytes + sum(one.dead_bytes for one in due)
+        due_bytes = index_bytes + sum(usage.dead_bytes for usage in due)
         self.job.progress.begin("space", due_bytes)
-        first_due = {one.number for one in due}
+        first_due = {usage.number for usage in due}
         is_index_done = False
         removed: dict[int, bool] = {}
         while True:
             self._is_hurried = due_bytes >= HURRY_FROM_BYTES or self._needs_room or bool(self._demands)
             await self._reclaim_some(due, owed, removed)
-            turn = self.index.compact(self._index_share(), TURN_S)
-            is_index_done = await self._noting(turn) is not False or is_index_done
-            if is_index_done and all(one.number in removed for one in due if one.number in first_due):
+            has_finished = await self._noting(self.index.compact(self._index_share(), TURN_S))
+            has_failed = has_finished is None
+            if has_finished or has_failed:
+                is_index_done = True
+            if is_index_done and all(usage.number in removed for usage in due if usage.number in first_due):
                 break
             usages = await segment_usage(store, self.job)
-            due = [one for one in self._choose(usages, owed) if one.number not in removed]
+            due = [usage for usage in self._choose(usages, owed) if usage.number not in removed]
         self.job.progress.end()
-        if owed_bytes and all(map(removed.get, owed)):
+        if owed_bytes and all(removed.get(number) for number in owed):
             await self._add_owed(-owed_bytes)
-        return [one for one in usages if not removed.get(one.number)]
+        return [usage for usage in usages if not removed.get(usage.number)]
 
     @property
     def _needs_room(self) -> bool:
@@ -217,6 +234,7 @@ class Compactor:
         return bool(self._demands or self._needs_room or (self._is_thorough and self._store.reached_mark()))
 
     def _index_share(self) -> float:
+        """Return the dead share from which this run rewrites a slice of the index."""
         if self.job.is_requested or self._needs_room:
             return URGENT_INDEX_SHARE
         return THOROUGH_INDEX_SHARE if self._is_thorough or self._owed_now() else DEAD_SHARE
@@ -246,10 +264,14 @@ class Compactor:
 
     def _unpinned(self, usages: list[SegmentUsage]) -> list[SegmentUsage]:
         pinned = self._store.pinned_segments() if usages else set()
-        return [one for one in usages if one.number not in pinned]
+        return [usage for usage in usages if usage.number not in pinned]
 
     async def _reclaim_some(self, due: list[SegmentUsage], owed: set[int], removed: dict[int, bool]) -> None:
-        """Work through these segments for one turn, and note for each whether it was removed."""
+        """Rewrite the segments that are due, until `TURN_S` has passed.
+
+        owed: the numbers of the segments that were chosen to free owed bytes.
+        removed: receives {segment number: whether it was removed} for each segment that was tried.
+        """
         loop = asyncio.get_running_loop()
         until_s = loop.time() + TURN_S
         for usage in due:
@@ -257,15 +279,17 @@ class Compactor:
                 # Before any chunk is moved into it.
                 await self._store.close_segment(usage.number)
         for usage in due:
-            removed[usage.number] = bool(await self._noting(self._reclaim(usage, is_owed=usage.number in owed)))
+            was_removed = await self._noting(self._reclaim(usage, is_owed=usage.number in owed))
+            removed[usage.number] = bool(was_removed)
             self.job.progress.advance(usage.dead_bytes)
             if loop.time() > until_s:
                 return
 
     async def _reclaim(self, usage: SegmentUsage, *, is_owed: bool) -> bool:
+        """Rewrite one segment if that is still worthwhile; return whether it was removed."""
         if is_owed:
             return await self._segments.reclaim(usage, 0.0)
-        # With a second name, the old file stays, and the copy of its chunks would only take more space.
+        # If a backup has a hard link to the file, it stays, and the copy of its chunks would only take more space.
         is_urgent = self._is_urgent and not await self._store.is_segment_shared(usage.number)
         if is_urgent or self._looks_mostly_dead(usage):
             return await self._segments.reclaim(usage, URGENT_DEAD_SHARE if is_urgent else DEAD_SHARE)
@@ -275,9 +299,8 @@ class Compactor:
         """Work through the segments that may compress well for one turn, and request another run for the rest."""
         loop = asyncio.get_running_loop()
         until_s = loop.time() + COMPRESSION_TURN_S
-        promising = self._unpinned(
-            [one for one in usages if may_compress(one) and _may_close(one) and (job.is_requested or not one.is_busy)]
-        )
+        compressible = [usage for usage in usages if may_compress(usage) and _may_close(usage)]
+        promising = self._unpinned([usage for usage in compressible if job.is_requested or not usage.is_busy])
         job.progress.begin("segments", len(promising))
         for usage in promising:
             if self._store.reached_mark() == "reserve":
@@ -304,4 +327,5 @@ def _dead_share(usage: SegmentUsage) -> float:
 
 
 def _may_close(usage: SegmentUsage) -> bool:
+    """Return whether a segment is closed already, or large enough to be closed early."""
     return not usage.is_open or usage.size_bytes >= CLOSE_SIZE_BYTES_MIN

@@ -1,4 +1,4 @@
-"""Rewriting one segment, to free its dead space or to compress it.
+"""Rewrites one segment (an append-only file of chunks), to free its dead space or to compress it.
 
 Rule: the segment is closed. Its live chunks are read, verified, appended to a segment for moved chunks, synced, read
 back and only then indexed, a batch at a time. The old file is removed once no durable index entry points to it. A
@@ -40,14 +40,14 @@ class SegmentRewriter:
         self.freed_bytes = 0
 
     async def reclaim(self, usage: SegmentUsage, share_min: float) -> bool:
-        """Rewrite a segment if its entries confirm this dead share; return whether it was removed."""
+        """Rewrite a segment if its live chunks confirm that `share_min` is dead; return whether it was removed."""
         live = await self._live_chunks(usage.number)
         if share_min and live.size_bytes > (1 - share_min) * usage.size_bytes:
             return False
         return await self._rewrite(usage, live.chunks)
 
     async def compress(self, usage: SegmentUsage) -> bool:
-        """Sample a segment, and rewrite it if that is worth it; return whether it is settled."""
+        """Rewrite a segment if a sample shows that it compresses well; return False if it needs another attempt."""
         await self._step(0)
         saving_bytes = usage.saving_bytes
         if usage.sampled_bytes < usage.size_bytes:
@@ -76,18 +76,24 @@ class SegmentRewriter:
         return LiveChunks(chunks, sum(chunk.stored_bytes + ENTRY_HEADER_SIZE_BYTES for chunk in chunks))
 
     async def _rewrite(self, usage: SegmentUsage, chunks: list[StoredChunk]) -> bool:
-        """Move the live chunks out of a closed segment and remove it; return whether it was removed."""
+        """Move the live chunks out of a closed segment and remove it; return whether it was removed.
+
+        Bytes are cut off or removed only after `move_chunks` has made the new copies of live chunks durable, and not
+        while a corrupt chunk pins the segment.
+
+        chunks: all chunks that the index has in this segment. The caller must have listed them after closing it.
+        """
         segment = usage.number
-        left = sorted(chunks, key=lambda one: one.offset)
-        assert all(one.segment == segment for one in left), (
+        unmoved = sorted(chunks, key=lambda one: one.offset)
+        assert all(one.segment == segment for one in unmoved), (
             "the offsets of another segment would decide what is cut off"
         )
-        while left:
+        while unmoved:
             space = self._store.space()
             is_tight = space is None or space.writable_bytes < 4 * BATCH_BYTES_MAX or self._store.is_full()
             if (is_tight or self._store.reached_mark()) and segment not in self._store.pinned_segments():
-                await self._store.truncate_segment(segment, left[-1].offset + left[-1].stored_bytes)
-            batch = _take_batch(left, 0 if is_tight else BATCH_BYTES_MAX)
+                await self._store.truncate_segment(segment, unmoved[-1].offset + unmoved[-1].stored_bytes)
+            batch = _take_batch(unmoved, 0 if is_tight else BATCH_BYTES_MAX)
             await self._store.move_chunks([chunk.chunk_id for chunk in batch], segment)
             self._job.status.items += len(batch)
             await self._step(sum(chunk.stored_bytes for chunk in batch))
@@ -103,13 +109,16 @@ class SegmentRewriter:
 def may_compress(usage: SegmentUsage) -> bool:
     """Return whether a segment could save enough if all that has not been sampled were to vanish."""
     saving_bytes_max = min(usage.saving_bytes + usage.size_bytes - usage.sampled_bytes, usage.uncompressed_bytes)
-    return saving_bytes_max >= SAVING_SHARE_MIN * usage.size_bytes > 0
+    return usage.size_bytes > 0 and saving_bytes_max >= SAVING_SHARE_MIN * usage.size_bytes
 
 
 def _take_batch(chunks: list[StoredChunk], size_bytes_max: int) -> list[StoredChunk]:
     """Take chunks from the end of a list, at least one, and return them in their order."""
     batch = [chunks.pop()]
     size_bytes = batch[0].size_bytes
-    while chunks and len(batch) < PAGE_CHUNKS and (size_bytes := size_bytes + chunks[-1].size_bytes) <= size_bytes_max:
+    while chunks and len(batch) < PAGE_CHUNKS:
+        size_bytes += chunks[-1].size_bytes
+        if size_bytes > size_bytes_max:
+            break
         batch.append(chunks.pop())
     return batch[::-1]
