@@ -1,7 +1,8 @@
-"""Whether a job that frees space keeps pace.
+"""Tells whether a job that frees space keeps pace, by the age of its backlog.
 
-Under a steady flow a backlog is never empty, and after a mass delete it is large, so its size does not tell. Its age
-does: the running time that the job has needed so far to free as much as once waited for it.
+Under a steady flow a backlog is never empty, and after a mass delete it is large, so its size does not tell. Instead,
+the size at one moment is taken as a debt, which each later decrease pays off. The *age* is the running time since that
+moment. Once the debt is paid, the current size becomes the next one, and the age starts again from zero.
 """
 
 import struct
@@ -31,15 +32,17 @@ class BacklogAge:
         self.size_bytes = 0
         self._owed_bytes = 0
         self.age_s = 0.0
-        if len(stored := store.fact(self._fact) or b"") == _FACT.size:
+        stored = store.fact(self._fact) or b""
+        if len(stored) == _FACT.size:
             self._owed_bytes, self.age_s = _FACT.unpack(stored)
 
     def note(self, size_bytes: int, passed_s: float) -> None:
-        """Take a sample, some time after the last one."""
+        """Record the size of the backlog, `passed_s` after the previous sample."""
         step = self._step()
-        self._owed_bytes = min(self._owed_bytes - max(self.size_bytes - size_bytes, 0), size_bytes)
+        freed_bytes = max(self.size_bytes - size_bytes, 0)
+        self._owed_bytes = min(self._owed_bytes - freed_bytes, size_bytes)
         self.size_bytes = size_bytes
-        self.age_s = self.age_s + passed_s
+        self.age_s += passed_s
         if self._owed_bytes <= 0:
             self._owed_bytes = size_bytes
             self.age_s = 0.0
@@ -47,6 +50,7 @@ class BacklogAge:
             put_fact_soon(self._store, self._fact, _FACT.pack(self._owed_bytes, self.age_s))
 
     def _step(self) -> int:
+        """Return the age in coarse steps. It is stored only when the step changes."""
         return int(STORED_STEPS * min(self.age_s / self._late_s, 1.0))
 
     @property

@@ -1,7 +1,9 @@
 """Renews the checkpoints of the index before a reclaim removes chunks that they list.
 
-With a single replica, the grace also keeps what the hourly checkpoint needs. One that begins after the first checks
-lists nothing that the reclaim will remove. All members take one, since a record and its chunks have different owners.
+With a single replica, a node recovers a lost index from its hourly checkpoint, and the grace period of garbage
+collection keeps the chunks that the checkpoint needs. A *reclaim* frees deleted data without that grace. So once it has
+chosen its chunks, it asks for new checkpoints, which no longer list them. All members take one, since a record and its
+chunks have different owners.
 """
 
 import asyncio
@@ -48,5 +50,6 @@ class CheckpointRenewal:
                     await asyncio.sleep(POLL_S)
 
     async def _renewing(self, nodes: list[str], request: RenewCheckpoint) -> list[str]:
+        """Send the request to these nodes, and return those that are still taking their checkpoint."""
         asked = await self._cluster.ask_all(nodes, request)
         return [node for node, answer in asked.replies.items() if answer.message.is_renewing]

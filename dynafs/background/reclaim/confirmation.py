@@ -1,5 +1,9 @@
 """The confirmation of all members that stands in for the collection grace.
 
+Garbage collection checks twice that a chunk's upload has no version, and normally waits a grace period between the
+checks, so that transfers in flight can end. A reclaim asks the members instead, and gets a `Clearance`. A *pin* names
+an upload whose chunks a transfer still needs. A *release* tells a chunk's owners that its version was deleted.
+
 Rule: two rounds after the first checks. In each, a member finishes its commits in flight and names its pins
 (`contents.pins`). The first round shows that no member is frozen with a version in its hands. During the pause that
 follows, the writes that were sent before it arrive or are dropped, so the second checks see them. Reads of records end
@@ -44,7 +48,10 @@ def reason_of(error: DynafsError) -> str:
 
 
 class Unconfirmed(Exception):
-    """The grace stands. members: {one that could not confirm: why}."""
+    """Some members could not confirm, so the grace period applies as usual.
+
+    members: {member: why it could not confirm}.
+    """
 
     def __init__(self, members: dict[str, str]) -> None:
         super().__init__(", ".join(members))
@@ -68,6 +75,7 @@ class Confirmation:
         dispatcher.register(ConfirmTransfers, lambda *_: self._confirm())
 
     async def _confirm(self) -> Answer[PinnedUploads]:
+        """Answer a round: wait for this node's commits in flight, and name its pins."""
         self._releases.resend()
         is_drained = await self._is_drained()
         reply = PinnedUploads(is_drained, self._releases.is_sending, self._cluster.view.version)
@@ -96,9 +104,11 @@ class Confirmation:
         answers += await self._round()
         if self._cluster.view.required != members:
             raise RingOutdated("the members of the ring have just changed", version=self._cluster.view.version)
-        return Clearance(now_s, {one for answer in answers for one in decode_report(answer.body, list[bytes])})
+        pinned = {upload_id for answer in answers for upload_id in decode_report(answer.body, list[bytes])}
+        return Clearance(now_s, pinned)
 
     async def _pause(self) -> None:
+        """Wait until every request that was sent before the first round has arrived or been dropped."""
         limits = self._cluster.limits
         waited_s = 0.0
         # A peer may announce longer timeouts meanwhile.
@@ -107,11 +117,19 @@ class Confirmation:
             waited_s = needed_s
 
     async def _round(self) -> list[Answer[PinnedUploads]]:
+        """Return the confirmations of all members. Raises Unconfirmed if one is missing."""
         members = sorted({self._cluster.me, *self._cluster.view.required})
-        outcomes = dict(zip(members, await asyncio.gather(*map(self._ask, members)), strict=True))
-        if failed := {node: one for node, one in outcomes.items() if isinstance(one, str)}:
-            raise Unconfirmed(failed)
-        return [one for one in outcomes.values() if not isinstance(one, str)]
+        outcomes = await asyncio.gather(*map(self._ask, members))
+        answers = []
+        reasons = {}
+        for node, outcome in zip(members, outcomes, strict=True):
+            if isinstance(outcome, str):
+                reasons[node] = outcome
+            else:
+                answers.append(outcome)
+        if reasons:
+            raise Unconfirmed(reasons)
+        return answers
 
     async def _ask(self, node: str) -> Answer[PinnedUploads] | str:
         """Return a member's confirmation, or why there is none."""

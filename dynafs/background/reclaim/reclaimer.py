@@ -1,4 +1,12 @@
-"""The job that frees one node's deleted data now: first checks, the confirmation, collection, compaction."""
+"""The `reclaim` job: frees one node's deleted data now, without the grace period of garbage collection.
+
+It drives other jobs through four steps:
+
+- checking: the collector makes its first check that the deleted versions are gone.
+- confirming: all members confirm that no transfer in flight needs their chunks, which replaces the grace period.
+- collecting: the collector checks again, scans all records, and removes the unused chunks from the index.
+- compacting: compaction gives their space back to the file system.
+"""
 
 import math
 from collections.abc import Awaitable, Iterator
@@ -40,7 +48,7 @@ class Reclaimer:
         self._compactor = compactor
         self.checkpoints = CheckpointRenewal(cluster)
         self.job = jobs.add("reclaim", self._reclaim, None)
-        #: see `NodeReclaim`
+        #: "none", one of `STEPS`, or "done"
         self._state = "none"
         self._progress = 0.0
         self._freed_bytes = 0
@@ -50,7 +58,7 @@ class Reclaimer:
         self._is_automatic = False
         #: whether the next run counts as one with the last
         self._is_repeated = False
-        #: for the next run; see `Backstop.given_up_s`
+        #: the next run also frees the orphans that were found up to this running time
         self._given_up_s = -math.inf
         #: the time that the latest reclaim took for its checks, checkpoints and scan
         self.worked_s = 0.0
@@ -77,11 +85,17 @@ class Reclaimer:
         self.job.run_now()
 
     def free_orphans(self, marked_until_s: float) -> None:
-        """Start a reclaim that also frees the orphans of a preview. If it fails, no later one frees them."""
+        """Start a reclaim that also frees orphans: unused chunks for which no delete was recorded.
+
+        The caller must have an operator's consent to their preview. If this reclaim fails, no later one frees them.
+
+        marked_until_s: the running time at which the newest orphan of the preview was found.
+        """
         self._given_up_s = marked_until_s
         self.start()
 
     async def _reclaim(self, _: Job) -> None:
+        """Run one reclaim, with the options that were requested since the last one began."""
         self._progress = 0.0
         self._unconfirmed = {}
         self._error = ""
@@ -107,6 +121,10 @@ class Reclaimer:
             self.ended_s = self._cluster.loop.time()
 
     async def _collect(self) -> None:
+        """Have the collector remove deleted data early. Raises Unconfirmed, DynafsError.
+
+        The grace period is skipped only with a clearance from all members, which they give after the first checks.
+        """
         self._begin("checking")
         await self._confirmation.wait_for_releases()
         with self._noting():
@@ -121,6 +139,7 @@ class Reclaimer:
         await self._work(self._collector.run_at_once(clearance))
 
     async def _work(self, work: Awaitable[None]) -> None:
+        """Await some work, and add its duration to `worked_s`."""
         began_s = self._cluster.loop.time()
         try:
             await work
@@ -147,15 +166,15 @@ class Reclaimer:
         """Return how far the current reclaim is, else how the last one has ended."""
         backlog = self._collector.backlog
         is_starting = self.is_running and self._state not in STEPS
+        state = STEPS[0] if is_starting else self._state
+        progress = 0.0 if is_starting else self._advance()
+        freed_bytes = 0 if is_starting and not self._is_repeated else self._freed_bytes
+        deleted_bytes = backlog.size_bytes
+        left_s = backlog.left_s
+        whole_left_s = None if left_s is None else math.ceil(left_s)
+        error = self.job.status.last_error if self.job.status.state == "failed" else self._error
         return NodeReclaim(
-            self._cluster.me,
-            STEPS[0] if is_starting else self._state,
-            0.0 if is_starting else self._advance(),
-            0 if is_starting and not self._is_repeated else self._freed_bytes,
-            backlog.size_bytes,
-            None if (left_s := backlog.left_s) is None else math.ceil(left_s),
-            self._unconfirmed,
-            self.job.status.last_error if self.job.status.state == "failed" else self._error,
+            self._cluster.me, state, progress, freed_bytes, deleted_bytes, whole_left_s, self._unconfirmed, error
         )
 
     def _advance(self) -> float:
@@ -163,8 +182,9 @@ class Reclaimer:
         if self._state not in STEPS:
             return float(self._state == "done")
         if self._state == "confirming":
-            part = min((self._cluster.loop.time() - self._step_began_s) / self._cluster.limits.settled_s, 1.0)
+            step_progress = min((self._cluster.loop.time() - self._step_began_s) / self._cluster.limits.settled_s, 1.0)
         else:
-            part = (self._compactor if self._state == "compacting" else self._collector).job.status.progress or 0.0
-        self._progress = max(self._progress, round((STEPS.index(self._state) + part) / len(STEPS), 3))
+            job = self._compactor.job if self._state == "compacting" else self._collector.job
+            step_progress = job.status.progress or 0.0
+        self._progress = max(self._progress, round((STEPS.index(self._state) + step_progress) / len(STEPS), 3))
         return self._progress

@@ -1,5 +1,8 @@
 """Watches the data that waits to be freed: starts a reclaim on a full disk, and reports a backlog that grows.
 
+Deleted data waits first for garbage collection and then for compaction, so there are two backlogs. A *reclaim* collects
+it at once, without the usual grace period.
+
 It looks at counters only, and not at all while nothing waits.
 """
 
@@ -19,7 +22,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe.supervision import cancel_and_wait, supervised
 from dynafs.ports import Store
 
-#: Between two looks. A reclaim starts this long after a delete, and so serves those that follow it too.
+#: Time between two samples. A reclaim starts this long after a delete, and so serves those that follow it too.
 LOOK_S = 5.0
 #: Entries of the queue that are counted at once. Writes of chunks wait for that long.
 PAGE_REFERENCES = 256
@@ -69,6 +72,7 @@ class BacklogWatch:
         await cancel_and_wait(self._task)
 
     async def _watch(self) -> None:
+        """Sample the backlogs at intervals. While both are empty, sleep until something changes."""
         while True:
             self._changed.clear()
             with suppress(StoreError):  # the status reports a failing index
@@ -80,6 +84,7 @@ class BacklogWatch:
             await asyncio.sleep(LOOK_S)
 
     def _look(self) -> None:
+        """Sample both backlogs, and start a reclaim if one is needed and due."""
         self._collection.note(self._deleted.size_bytes, LOOK_S)
         if self._compactor.dead_bytes is not None:
             self._compaction.note(max(self._compactor.backlog_bytes - DEAD_BYTES_KEPT, 0), LOOK_S)
@@ -90,8 +95,10 @@ class BacklogWatch:
             self._reclaimer.start(is_automatic=True)
 
     def _is_due(self) -> bool:
-        """Return whether the pause after the last reclaim is over. Clients go on deleting beside a disk that stays
-        full, and each reclaim makes all members read all their records."""
+        """Return whether the pause after the last reclaim is over, or enough was deleted to skip it.
+
+        Clients go on deleting beside a disk that stays full, and each reclaim makes all members read all their records.
+        """
         size_bytes = self._deleted.size_bytes
         space = self._store.space()
         new_bytes = min(abs(size_bytes - self._tried_bytes), size_bytes)
@@ -107,12 +114,13 @@ class BacklogWatch:
         return self._deleted.left_s is not None and not self._reclaimer.job.status.is_paused
 
     def _reclaims(self) -> bool:
+        """Return whether a reclaim runs, or can be expected to start."""
         return self._reclaimer.is_running or (self._is_needed() and not self._reclaimer.was_refused)
 
     def problems(self) -> list[Problem]:
         """Return a warning for each job that has fallen behind."""
         me = self._cluster.me
-        found = []
+        warnings = []
         for backlog in self._collection, self._compaction:
             if not backlog.is_late:
                 continue
@@ -124,5 +132,5 @@ class BacklogWatch:
                 # The problem of that member has the next step.
                 text = f"{text}; it needs {', '.join(awaited)}"
                 action = ""
-            found.append(Problem("warning", text, action))
-        return found
+            warnings.append(Problem("warning", text, action))
+        return warnings
