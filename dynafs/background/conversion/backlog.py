@@ -1,6 +1,10 @@
-"""The backlog: the pieces on one node that do not have the form that the ring asks for, in the order of its segments.
+"""Lists the pieces that one node has to convert after erasure coding was turned on or off.
 
-In the order of ids, no segment would be half dead before half of all data had both forms.
+A *piece* is a whole copy of a chunk, or one of its fragments. With coding on, the backlog has the whole copies that are
+worth coding; with coding off, it has all fragments.
+
+Pieces are listed segment by segment, so that compaction can free each segment file soon. In the order of ids, no
+segment would be half dead before half of all data was stored in both forms.
 """
 
 from collections.abc import AsyncIterator, Callable
@@ -28,11 +32,13 @@ class Backlog:
         self._job = job
         self._store = store
         self._view = view
-        #: what arrives later is left to the next run
+        #: {segment: its size at the start}. Copies that arrive later are left to the next run.
         self._sizes = store.segment_sizes()
         self._examined = self._stored_marks() if store.is_compressing and not job.is_requested else {}
+        #: segments with pieces that this run has left to the next
         self._unsettled: set[int] = set()
         self._order = DiskOrder(job, store)
+        #: size of the pieces that are left; the caller subtracts those that it has dealt with
         self.size_bytes = 0
 
     def close(self) -> None:
@@ -40,6 +46,7 @@ class Backlog:
         self._order.close()
 
     def _stored_marks(self) -> dict[int, int]:
+        """Return the offsets of `EXAMINED_FACT` for the segments that still exist."""
         try:
             marks = msgspec.msgpack.decode(self._store.fact(EXAMINED_FACT) or b"", type=dict[int, int])
         except msgspec.DecodeError:
@@ -49,21 +56,24 @@ class Backlog:
     async def by_segment(self, is_up: Callable[[str], bool]) -> AsyncIterator[list[StoredChunk]]:
         """Yield the pieces of one segment after another, some in parts. Raises StoreError."""
         async for left_out in self._order.collect(self._is_due):
-            self._unsettled.update(one.segment for one in left_out)
+            self._unsettled.update(piece.segment for piece in left_out)
             self._job.note(StoreFull("the disk has no space for the whole list of chunks to convert"))
         self.size_bytes = self._order.size_bytes
         self._job.progress.begin("copies" if self._view.is_coding else "fragments", self.size_bytes)
         while pieces := await self._order.take(BACKLOG_MAX):
             before_bytes = self.size_bytes
-            for _, some in groupby(pieces, key=lambda one: one.segment):
-                yield list(some)
-            if self.size_bytes == before_bytes and not all(
-                is_up(node) or node in self._view.ring.vacated for node in self._view.nodes
-            ):
+            for _, in_segment in groupby(pieces, key=lambda piece: piece.segment):
+                yield list(in_segment)
+            has_progressed = self.size_bytes != before_bytes
+            if not has_progressed and self._is_member_down(is_up):
                 # The rest most likely waits for the same node.
                 return
 
+    def _is_member_down(self, is_up: Callable[[str], bool]) -> bool:
+        return not all(is_up(node) or node in self._view.ring.vacated for node in self._view.nodes)
+
     def _is_due(self, piece: StoredChunk) -> bool:
+        """Return whether a piece belongs in the backlog."""
         if not self._view.is_coding:
             return is_fragment(piece.chunk_id)
         return (

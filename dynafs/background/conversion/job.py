@@ -1,4 +1,10 @@
-"""The job `conversion`: works through a node's backlog, and ends the code once no member has a fragment."""
+"""The `conversion` job: re-encodes one node's stored chunks after erasure coding (the *code*) was turned on or off.
+
+A chunk is stored in one of two *forms*: as whole copies on its owners, or as a *stripe* of fragments on its *holders*.
+A *piece* is one copy or fragment. The job takes the pieces in the wrong form segment by segment (`backlog`), converts
+several at a time (`piece`), and has compaction free their space. Once the code is off and no member has a fragment, it
+proposes a ring without holders.
+"""
 
 import asyncio
 import math
@@ -89,6 +95,7 @@ class Conversion:
             self.job.run_soon(self._settings.anti_entropy_after_return_s * (0.5 + turn))
 
     async def _run(self, job: Job) -> None:
+        """Convert the backlog if the ring is stable, and schedule another run while work may be left."""
         view = self._cluster.view
         loop = self._cluster.loop
         if not view.is_stable or not view.state.has_used_code:
@@ -103,10 +110,18 @@ class Conversion:
             if job.status.mended > converted_before:
                 self.wake()
             elif view.has_holders or self.left_bytes != 0:
-                idle_s = max(min(IDLE_FACTOR * (loop.time() - began_s), IDLE_S_MAX), self._settings.handoff_interval_s)
-                job.run_soon(min(idle_s, max(loop.time() - self._active_s, self._settings.anti_entropy_after_return_s)))
+                job.run_soon(self._retry_delay_s(began_s))
+
+    def _retry_delay_s(self, began_s: float) -> float:
+        """Return the pause after a run that has converted nothing. It grows with the time since the last `wake`."""
+        loop = self._cluster.loop
+        by_duration_s = min(IDLE_FACTOR * (loop.time() - began_s), IDLE_S_MAX)
+        longest_s = max(by_duration_s, self._settings.handoff_interval_s)
+        backoff_s = max(loop.time() - self._active_s, self._settings.anti_entropy_after_return_s)
+        return min(longest_s, backoff_s)
 
     async def _convert_all(self, job: Job, view: RingView) -> None:
+        """Build the backlog and work through it. After a change of the code, close the open segments first."""
         if self._code != view.ring.code:
             # Otherwise the new form would be appended to the old one, and keep its space from being freed.
             for usage in await segment_usage(self._store, job):
@@ -117,27 +132,30 @@ class Conversion:
             await self._work_through(job, view, backlog)
 
     async def _work_through(self, job: Job, view: RingView, backlog: Backlog) -> None:
+        """Convert the backlog segment by segment. Stop if the ring changes."""
         async for pieces in backlog.by_segment(self._cluster.is_up):
-            stored_bytes = Counter[Outcome]()
-            moves = self._moves(view, pieces, backlog, stored_bytes)
+            bytes_by_outcome = Counter[Outcome]()
+            moves = self._moves(view, pieces, backlog, bytes_by_outcome)
             # The first one shows whether the conversion has to wait, and would read the others in vain.
             await self._window.run(job, islice(moves, 1))
-            if stored_bytes.total() > stored_bytes[Outcome.PENDING]:
+            if bytes_by_outcome.total() > bytes_by_outcome[Outcome.PENDING]:
                 await self._read_ahead(job, pieces)
+            # Each round takes as many further moves from the same iterator as the free space allows.
             for first in moves:
                 await self._window.run(job, self._fitting(chain([first], moves)))
-            if stored_bytes[Outcome.CONVERTED]:
-                await self._compactor.free_soon(stored_bytes[Outcome.CONVERTED])
+            if bytes_by_outcome[Outcome.CONVERTED]:
+                await self._compactor.free_soon(bytes_by_outcome[Outcome.CONVERTED])
             if self._cluster.view is not view:
                 return
-            if stored_bytes[Outcome.PENDING] or stored_bytes.total() < sum(one.stored_bytes for one in pieces):
+            has_failures = bytes_by_outcome.total() < sum(piece.stored_bytes for piece in pieces)
+            if bytes_by_outcome[Outcome.PENDING] or has_failures:
                 backlog.note_unsettled(pieces[0].segment)
-            if stored_bytes[Outcome.COMPRESSIBLE]:
+            if bytes_by_outcome[Outcome.COMPRESSIBLE]:
                 await backlog.note_examined(pieces[-1])
         self._show(view, backlog)
 
     async def _read_ahead(self, job: Job, pieces: Sequence[StoredChunk]) -> None:
-        """Load pieces into the page cache in one sweep. Their turns are in another order, with syncs between them."""
+        """Load pieces into the page cache in one sweep. They are converted in another order, with syncs in between."""
         for piece in pieces:
             if piece.offset - pieces[0].offset < AHEAD_BYTES_MAX:
                 await job.step()
@@ -149,24 +167,30 @@ class Conversion:
         room_bytes = math.inf if space is None else FLIGHT_SHARE * space.writable_bytes
         for move in moves:
             yield move
-            if (room_bytes := room_bytes - move.memory_bytes) <= 0:
+            room_bytes -= move.memory_bytes
+            if room_bytes <= 0:
                 return
 
     def _show(self, view: RingView, backlog: Backlog) -> None:
+        """Publish the size of the backlog, unless the ring has changed."""
         if self._cluster.view is view:
             self.left_bytes = backlog.size_bytes
             metrics.conversion_left_bytes.set(backlog.size_bytes)
 
     def _moves(
-        self, view: RingView, pieces: Sequence[StoredChunk], backlog: Backlog, stored_bytes: Counter[Outcome]
+        self, view: RingView, pieces: Sequence[StoredChunk], backlog: Backlog, bytes_by_outcome: Counter[Outcome]
     ) -> Iterator[Move]:
+        """Yield the conversion of each piece as a `Move`, a task that the window runs beside others.
+
+        bytes_by_outcome: each conversion that ends without an error adds the stored size of its piece here.
+        """
         # The first fragment of a stripe takes the others along. Side by side, each would have all copies read.
-        turns = WeakValueDictionary[bytes, asyncio.Lock]()
+        stripe_locks = WeakValueDictionary[bytes, asyncio.Lock]()
 
         async def convert(piece: StoredChunk) -> int:
-            async with turns.setdefault(stripe_of(piece.chunk_id), asyncio.Lock()):
+            async with stripe_locks.setdefault(stripe_of(piece.chunk_id), asyncio.Lock()):
                 outcome = await self._pieces.convert(view, piece)
-            stored_bytes[outcome] += piece.stored_bytes
+            bytes_by_outcome[outcome] += piece.stored_bytes
             self.job.status.items += 1
             if outcome is Outcome.CONVERTED:
                 self.job.status.mended += 1
@@ -184,8 +208,10 @@ class Conversion:
             yield Move(partial(convert, piece), piece.size_bytes, 2 * chunk_bytes)
 
     def _turn(self, view: RingView, piece: StoredChunk) -> int:
-        """Return a rank that differs between the nodes with pieces of a chunk. Their segments are in about the same
-        order, so they would otherwise all send the same bytes at the same time."""
+        """Return a sort key that differs between the nodes with pieces of a chunk.
+
+        Their segments are in about the same order, so they would otherwise all send the same bytes at the same time.
+        """
         if view.is_coding:
             return (*view.owners(piece.chunk_id), self._cluster.me).index(self._cluster.me)
         return (slot_of(piece.chunk_id) + stripe_of(piece.chunk_id)[-1]) % SLOTS
