@@ -13,7 +13,8 @@ waits. Only the bytes of a client count, not its connections. A client is a key 
 4. While a request waits, slow transfers that block it are disconnected, the slowest first, and no more than it
 takes to make room: any that is LAG_S_MAX behind the minimum rate; and, if its client has more reserved than the
 waiting one would have, any that is LAG_ABOVE_SHARE_S_MAX behind or needs longer than HOLD_S_MAX for its reserved
-bytes. So a client at the minimum rate with no more than its share is never disconnected.
+bytes. So a client at the minimum rate with no more than its share is never disconnected. Slow transfers may keep
+SLOW_SHARE_MAX of the budget between them while the rest of it turns over, since ending them would gain little.
 5. A request waits for as long as the node makes progress, which behind a slow link can be minutes. Its timeout runs
 only while no bytes are released and none wait for peers or the disk: when clients alone hold the budget up.
 
@@ -37,6 +38,8 @@ CHECK_INTERVAL_S = 0.5
 #: In a longer queue of one client they check less often: thousands of timers would slow all other clients.
 LONG_QUEUE_COUNT = 64
 LONG_QUEUE_INTERVAL_S = 2.5
+#: See rule 4. Of the default budget for uploads, this covers what a thousand keep after moving to the spool.
+SLOW_SHARE_MAX = 1 / 4
 
 
 class ByteBudget:
@@ -146,6 +149,7 @@ class ByteBudget:
             self._check(now_s)
             if self._is_node_busy or self._release_count != release_count:
                 moved_s = now_s
+            waiter.is_stuck = now_s - moved_s >= self._timeout_s / 4
             waiter.is_overdue = now_s - began_s >= self._timeout_s / 2
             if now_s - began_s >= DELAY_S:
                 on_delay.get()()
@@ -182,6 +186,11 @@ class ByteBudget:
     def size_bytes(self) -> int:
         """The size of the budget."""
         return self._size_bytes
+
+    @property
+    def reservation_count(self) -> int:
+        """How many reservations are open, including empty ones."""
+        return len(self._reservations)
 
     @property
     def has_waiters(self) -> bool:
@@ -262,7 +271,7 @@ class ByteBudget:
         self._make_room()
 
     def _make_room(self) -> None:
-        """Disconnect slow clients until the waiting requests fit."""
+        """Disconnect slow clients until the waiting requests fit, or those that remain hold too little to matter."""
         first = next(iter(self._queues[self._fair_order()[0]]))
         share_bytes = self._held_by.get(first.reservation.address, 0) + first.size_bytes
         missing_bytes = sum(one.size_bytes for queue in self._queues.values() for one in queue)
@@ -271,6 +280,13 @@ class ByteBudget:
         held_by_client = Counter[Client | None]()
         for one in self._reservations:
             held_by_client[one.client] += one.held_bytes
+        if not any(one.is_stuck for queue in self._queues.values() for one in queue):
+            spare_bytes = self._size_bytes - first.reservation.size_class_bytes
+            tolerated_bytes = min(int(self._size_bytes * SLOW_SHARE_MAX), spare_bytes)
+            excess_bytes = sum(one.held_bytes for one in slow) - tolerated_bytes
+            if excess_bytes <= 0:
+                return
+            missing_bytes = min(missing_bytes, excess_bytes)
         for reservation in sorted(slow, key=lambda one: (-slowness(one.client), -self._held_by[one.address])):
             reservation.cut()
             missing_bytes -= held_by_client.pop(reservation.client, 0)
@@ -281,11 +297,13 @@ class ByteBudget:
 class _Waiter:
     """A reservation that waits to grow."""
 
-    __slots__ = ("granted", "is_growing", "is_overdue", "reservation", "size_bytes")
+    __slots__ = ("granted", "is_growing", "is_overdue", "is_stuck", "reservation", "size_bytes")
 
     def __init__(self, reservation: Reservation, size_bytes: int) -> None:
         self.reservation = reservation
         self.size_bytes = size_bytes
         self.is_growing = reservation.held_bytes > 0
         self.is_overdue = False
+        #: the budget has made no progress for a while, so the request is heading for its timeout
+        self.is_stuck = False
         self.granted: asyncio.Future[None] = asyncio.get_running_loop().create_future()

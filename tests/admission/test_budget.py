@@ -220,6 +220,39 @@ def test_only_the_slowest_client_is_disconnected_if_its_reservations_make_room()
     run_virtually(main())
 
 
+@pytest.mark.parametrize(("weak_count", "stalled_kib"), [(10, 0), (1000, 0), (10, 40 << 10)])
+def test_burst_of_fast_clients_spares_weak_ones_that_hold_little(weak_count, stalled_kib):
+    async def fast(budget):
+        with await budget.take(1024, Caller("a")):
+            await asyncio.sleep(2)
+
+    async def main():
+        budget = ByteBudget("test", 80 << 10, 10.0)
+        weak = [Caller("a", is_waited_for=True, lag_share=0.5) for _ in range(weak_count)]
+        for caller in weak:
+            caller.reservation = await budget.take(15, caller)
+        stalled = Caller("a", is_waited_for=True, lag_share=1.0)
+        stalled.reservation = await budget.take(stalled_kib, stalled)
+        await asyncio.sleep(15)
+        await asyncio.gather(*(fast(budget) for _ in range(200)))
+        assert {caller.cut_s for caller in weak} == {None}
+        assert (stalled.cut_s is not None) == (stalled_kib > 0)
+
+    run_virtually(main())
+
+
+def test_stalled_client_that_holds_little_gives_way_if_nothing_else_moves():
+    async def main():
+        budget = ByteBudget("test", 16, 10.0)
+        for number in range(16):
+            caller = Caller(str(number), is_waited_for=True, lag_share=float(number == 15))
+            caller.reservation = await budget.take(1, caller)
+        await budget.take(1, Caller("new"))
+        assert caller.cut_s is not None
+
+    run_virtually(main())
+
+
 def test_stalled_clients_stay_while_no_request_waits() -> None:
     """Memory that no other request needs may stay reserved."""
 
