@@ -11,6 +11,7 @@ In a crowd, the start of the arriving slice goes there too (`parking`).
 Alternatives: shorter chunks on a busy node would make ETags and deduplication depend on the load.
 """
 
+import asyncio
 from collections import deque
 from collections.abc import Sequence
 from itertools import chain
@@ -33,6 +34,8 @@ from dynafs.wire.segments import transfer_checksum
 KEPT_PERCENT_MAX = 40
 #: If the spool refuses them, as on a full disk, the upload does not fail before this share is in use.
 KEPT_WITHOUT_SPOOL_PERCENT_MAX = 75
+#: On a full disk, a client with slices in the spool is disconnected once it is this far behind the minimum rate.
+LAG_ON_FULL_DISK_S_MAX = 30.0
 
 
 class _Sums:
@@ -63,6 +66,7 @@ class OpenChunk:
         self._seats = seats
         self._spool = spool
         self._client = client
+        self._disk_timer: asyncio.TimerHandle | None = None
         #: the first slices, and those after them
         self._slots: list[int] = []
         self._spooled_bytes = 0
@@ -122,6 +126,14 @@ class OpenChunk:
         except StoreError as error:
             raise Overloaded(f"the node has neither memory nor disk space for more uploads: {error.message}") from error
         self._spooled_bytes += sum(map(len, pieces))
+        if self._disk_timer is None and self._client is not None:
+            self._watch_disk(self._client)
+
+    def _watch_disk(self, client: Client) -> None:
+        """Check at intervals that a slow client does not keep space which other writes lack."""
+        self._disk_timer = asyncio.get_running_loop().call_later(LAG_ON_FULL_DISK_S_MAX / 6, self._watch_disk, client)
+        if self._spool.is_disk_full and client.is_waited_for and client.lag_s() >= LAG_ON_FULL_DISK_S_MAX:
+            client.cut()
 
     async def finish(self, last: Sequence[Piece]) -> tuple[bytes, bytes | bytearray, int]:
         """Return the id, body and checksum of the chunk that ends with these pieces, and begin the next one. The caller
@@ -142,6 +154,9 @@ class OpenChunk:
 
     def clear(self) -> None:
         """Drop all slices."""
+        if self._disk_timer is not None:
+            self._disk_timer.cancel()
+            self._disk_timer = None
         while self._kept:
             self._kept.pop()[1].release()
         if self._slots:

@@ -12,6 +12,15 @@ class Spool(Protocol):
         """The size of the slots in use."""
         ...
 
+    @property
+    def is_disk_full(self) -> bool:
+        """Whether the disk takes no new contents."""
+        ...
+
+    def allocated_bytes(self) -> int:
+        """Return the space that the spool takes on the disk. Blocks, and raises OSError."""
+        ...
+
     async def write(self, pieces: Sequence[bytes | bytearray | memoryview]) -> int:
         """Store the pieces of one slice, and return its slot. Raises StoreError."""
         ...

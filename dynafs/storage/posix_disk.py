@@ -40,8 +40,9 @@ from dynafs.storage.posix_root import PosixRoot
 
 T = TypeVar("T")
 
-#: fallocate(2): keep the file's size.
+#: fallocate(2): keep the file's size, and free a range.
 FALLOC_FL_KEEP_SIZE = 1
+FALLOC_FL_PUNCH_HOLE = 2
 #: Largest share of the free space to preallocate.
 PREALLOCATED_SHARE_MAX = 1 / 8
 #: Linux's maximum number of buffers in one vectored write (IOV_MAX).
@@ -65,6 +66,12 @@ def _find_fallocate() -> Callable[..., int] | None:
 
 
 _fallocate = _find_fallocate()
+
+
+def punch_hole(fd: int, offset: int, size_bytes: int) -> None:
+    """Free a range of a file that the caller no longer needs. Does nothing if the file system cannot."""
+    if _fallocate is not None:
+        _fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, ctypes.c_int64(offset), ctypes.c_int64(size_bytes))
 
 
 class PosixFile:

@@ -28,7 +28,8 @@ LARGE_LOG_SHARE = 0.25
 KEPT_DAYS = 7
 NAMED_MAX = 3
 #: {part: the files that hold it}, which matters with a separate index device.
-_HELD_IN = {"deleted": "segments", "dead": "segments", "dead_index": "index", "aside": "aside", "logs": "logs"}
+_HELD_IN = dict.fromkeys(("deleted", "dead", "spool"), "segments")
+_HELD_IN |= {"dead_index": "index", "aside": "aside", "logs": "logs"}
 
 
 def remedies(
@@ -58,6 +59,7 @@ def remedies(
         "dead_index": RECLAIM,
         "checkpoints": "shrink with the index",
         "hints": "start the nodes that `dynafs hints status` names",
+        "spool": "freed as they end; a full disk ends those that are too slow",
         "logs": _logs_remedy(nodes),
         "aside": f"if no objects are missing, delete {_some(folders)} permanently",
     }
@@ -133,7 +135,7 @@ def cure_of(node: str, space: Space, nodes: Mapping[str, NodeSpace], now_ms: int
 
     def held(*parts: str) -> int:
         here = [part for part in parts if part not in _HELD_IN or _HELD_IN[part] in uses]
-        return min(sum(one.parts[part] for one in sharing.values() for part in here), disk.own_bytes)
+        return min(sum(one.parts.get(part, 0) for one in sharing.values() for part in here), disk.own_bytes)
 
     garbage_bytes = held("deleted", "dead", "dead_index")
     when = how["deleted"] if held("deleted") else f"freed by compaction, or now with {RECLAIM}"
@@ -144,7 +146,7 @@ def cure_of(node: str, space: Space, nodes: Mapping[str, NodeSpace], now_ms: int
     stray_bytes = round(held("contents") * stray_share(space.parts, nodes))
     scale = (held("contents") - stray_bytes) / max(sum(space.part(part).size_bytes for part in OBJECT_PARTS), 1)
     sizes = {part: round(scale * space.part(part).size_bytes) for part in ("versions", "uploads")}
-    sizes |= {part: held(part) for part in ("aside", "hints", "logs")}
+    sizes |= {part: held(part) for part in ("aside", "hints", "logs", "spool")}
     steps = [(size, f"{TITLES[part]} take {human_size(size)} of {where}: {how[part]}") for part, size in sizes.items()]
     steps.append((garbage_bytes, coming))
     if stray_bytes >= STRAY_SHARE * disk.size_bytes:

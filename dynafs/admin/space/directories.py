@@ -57,9 +57,12 @@ class Directories:
         self._homes = dict.fromkeys((data.absolute(), index_home.absolute()))
         self._audit = Path(audit_path).absolute() if audit_path else None
 
-    def measure(self) -> Measured:
-        """Look at every file. Blocks, and raises OSError."""
-        uses = Counter[str]()
+    def measure(self, spool_bytes: int) -> Measured:
+        """Look at every file. Blocks, and raises OSError.
+
+        spool_bytes: the space of the spool, a file without a name on the device of the segments.
+        """
+        uses = Counter(spool=spool_bytes)
         devices: dict[int, Device] = {}
         seen: set[tuple[int, int]] = set()
         entries = sorted(self._entries(), key=lambda entry: list(_USES).index(entry[0]))
@@ -80,6 +83,9 @@ class Directories:
                 uses["reserved"] += ahead_bytes
                 if use == "logs":
                     largest_log = max(largest_log, (size_bytes, sendable(str(path))))
+        for device in devices.values():
+            if "segments" in device.uses:
+                device.own_bytes += spool_bytes
         aside = [sendable(str(path)) for use, path in entries if use == "aside"]
         return Measured(dict(uses), [*devices.values()], aside, largest_log)
 

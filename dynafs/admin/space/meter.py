@@ -151,7 +151,7 @@ class SpaceMeter:
             "dead": segments.dead_bytes,
             "dead_index": dead_index_bytes,
             "index": index_bytes - inline_bytes - dead_index_bytes + segments.header_bytes,
-            **{use: files.uses.get(use, 0) for use in ("checkpoints", "logs", "aside", "reserved", "files")},
+            **{use: files.uses.get(use, 0) for use in ("checkpoints", "logs", "aside", "spool", "reserved", "files")},
         }
         disk = store.space()
         return NodeSpace(
@@ -185,7 +185,8 @@ class SpaceMeter:
         if self._directories is None:
             return Measured()
         try:
-            return await asyncio.to_thread(self._directories.measure)
+            spool_bytes = await asyncio.to_thread(self._store.spool.allocated_bytes)
+            return await asyncio.to_thread(self._directories.measure, spool_bytes)
         except OSError as error:
             raise translate(error, "measure the data directory") from error
 

@@ -25,6 +25,7 @@ TITLES = {
     "hints": "hints",
     "logs": "audit logs",
     "aside": "set-aside folders",
+    "spool": "buffers of slow uploads",
     "reserved": "ballast and preallocation",
     "files": "other files",
 }

@@ -169,7 +169,7 @@ class Pace:
 
     def _error(self) -> BodyIncomplete:
         if self.is_cut:
-            return BodyTooSlow("the body came too slowly while other clients waited for memory")
+            return BodyTooSlow("the body came too slowly while other clients waited for memory or disk space")
         if self.is_too_slow:
             rate = f"{self._rate_bytes_per_s} bytes/s"
             return BodyTooSlow(f"the body came {self._window_s:g} s too slowly for {rate}", rate_min=rate)

@@ -1,8 +1,11 @@
 """`status` and `du` say what fills a disk. One node with default settings, on a small tmpfs."""
 
+import asyncio
 import os
 import re
+import shutil
 import subprocess
+from urllib.parse import urlsplit
 
 import pytest
 
@@ -128,3 +131,52 @@ async def test_the_options_that_the_list_of_uploads_advises_abort_a_recent_one(n
     await leave_upload(client, "data", 1000)
     options = re.findall(r"--\w+", (await said(node, "uploads")).partition(";")[2])
     assert "aborted 1 incomplete upload" in await said(node, "uploads", *options, "--yes")
+
+
+@pytest.fixture
+async def silent_uploads(node, client, monkeypatch):
+    """Fill the disk with uploads that lack their last MiB; yield the reader, writer and body of each."""
+    monkeypatch.setattr("dynafs.contents.open_chunk.KEPT_PERCENT_MAX", 0)
+    monkeypatch.setattr("dynafs.contents.open_chunk.LAG_ON_FULL_DISK_S_MAX", 30, raising=False)
+    uploads = []
+    for number in range(12):
+        reader, writer = await asyncio.open_connection("127.0.0.1", urlsplit(node.url()).port)
+        body = os.urandom(4 * MIB)
+        head = f"PUT /v1/files/data/{number} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: {len(body)}\r\n\r\n"
+        writer.write(head.encode() + body[:-MIB])
+        uploads.append((reader, writer, body))
+    await until(lambda: node.nodes["n1"].store.spool.held_bytes == 36 * MIB)
+    await client.status()
+    await fill(lambda path: client.put("data", f"filler/{path}", os.urandom(MIB)))
+    yield uploads
+    for _, writer, _ in uploads:
+        writer.close()
+
+
+async def until_writable(node, client):
+    await until(lambda: shutil.disk_usage(node.path).free > 30 * MIB)
+    await until(lambda: not node.nodes["n1"].store.marks.level)
+    await client.put("data", "new", os.urandom(200_000))
+
+
+@pytest.mark.usefixtures("silent_uploads")
+async def test_spool_is_not_blamed_on_other_programs(node):
+    await until_status(node, "Next: buffers of slow uploads take 36.0 MiB")
+
+
+async def test_one_silent_upload_does_not_keep_the_space_of_those_that_have_ended(node, client, silent_uploads):
+    reader, writer, body = silent_uploads[5]
+    for _, other, _ in silent_uploads:
+        if other is not writer:
+            other.close()
+    await until_writable(node, client)
+    writer.write(body[-MIB:])
+    assert b" 201 " in await reader.readline()
+    assert await client.get("data", "5") == body
+
+
+async def test_full_disk_ends_silent_uploads(node, client, silent_uploads, monkeypatch):
+    monkeypatch.setattr("dynafs.contents.open_chunk.LAG_ON_FULL_DISK_S_MAX", 1)
+    await until_writable(node, client)
+    reader, _, _ = silent_uploads[0]
+    assert b" 408 " in await reader.readline()
