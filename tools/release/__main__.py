@@ -22,6 +22,10 @@ LOCAL_STEPS = {
     "build-images": (images.build, "build both images for this machine's architecture"),
     "test-images": (images.test, "start each image; store and read objects"),
 }
+PAIRING_STEP = """before you push the tag, compare this commit with the last release, on a quiet machine:
+  tools/dev bench deployed --against LAST_RELEASE
+  tools/dev bench deployed --against LAST_RELEASE --nodes 3
+repeat each row that loses a tenth, and then fix or explain it"""
 
 
 def parser() -> argparse.ArgumentParser:
@@ -50,6 +54,7 @@ def build_and_tag(*, is_dry_run: bool) -> None:
         [sys.executable, "-m", "hatchling", "build", "-t", "sdist", "-t", "wheel"],
         ["git", "tag", "--annotate", f"v{version}", "--message", f"dynafs {version}"],
     ]
+    print(PAIRING_STEP, flush=True)
     for command in commands if is_dry_run else []:
         print("would run:", *command, flush=True)
     if found:
