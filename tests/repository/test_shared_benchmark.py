@@ -27,9 +27,9 @@ def test_table_pools_requests_and_has_the_worst_ratio_to_minio():
 
 def test_good_rounds_do_not_hide_a_crowd_that_was_reset_or_fell_behind():
     good = CrowdTurn([10], [1], [2], peak_mib=100, cpu_s=3)
-    bad = CrowdTurn([900], [1], [2], ["reset"], behind=7, lag_s=9, peak_mib=500, cpu_s=3)
+    bad = CrowdTurn([900], [1], [2], ["reset"], behind=7, lag_s=9, peak_mib=500, sockets_mib=200, cpu_s=3)
     table = markdown(Results({}, crowds={"viewers_100": {"dynafs": [good, bad, good]}}))
-    assert "| `viewers_100` | 10.0 | 900 | 1.0 | 2.0 | 1 | 7 | 9.0 | 500 | 3.0 |" in table
+    assert "| `viewers_100` | 10.0 | 900 | 1.0 | 2.0 | 1 | 7 | 9.0 | 500 | 200 | 3.0 |" in table
 
 
 @pytest.mark.parametrize("output", [f"0 503 0.1 {TRANSFER_BYTES}", "0 200 0.1 4096", "28 000 8.0 0"])

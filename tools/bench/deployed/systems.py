@@ -97,6 +97,10 @@ class Dynafs(Store):
         """Create a bucket of a kind that S3 has no request for. options: of `dynafs mb`."""
         self._command(f"mb {name} {options}")
 
+    def turn_on_encryption(self, key_file: str) -> None:
+        """Allow encrypted buckets. key_file: has the nodes' master key."""
+        self._command(f"encryption on --saved-key {key_file}")
+
     def host(self, node: int) -> str:
         return HOSTS[node]
 

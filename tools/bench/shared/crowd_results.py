@@ -7,7 +7,7 @@ import msgspec
 
 CROWD_TITLES = (
     *("download, ms", "slowest, ms", "GET, ms", "PUT, ms"),
-    *("errors", "behind", "worst lag, s", "MiB", "processor, s"),
+    *("errors", "behind", "worst lag, s", "MiB", "of it in sockets", "processor, s"),
 )
 LIGHT_TITLES = ("GETs/s alone", "GETs/s beside it", "the reader keeps", "worst lag, s")
 
@@ -23,8 +23,9 @@ class CrowdTurn(msgspec.Struct):
     #: how many of the crowd fell behind their rate
     behind: int = 0
     lag_s: float = 0
-    #: of the largest node
+    #: of the largest node, with its sockets
     peak_mib: int = 0
+    sockets_mib: int = 0
     #: of all nodes
     cpu_s: float = 0
 
@@ -40,6 +41,7 @@ class LightTurn(msgspec.Struct):
 def crowd_cells(turns: Sequence[CrowdTurn]) -> list[str]:
     """Return a figure for each of CROWD_TITLES. Errors, lags and memory are those of the worst round."""
     downs_ms = [one for turn in turns for one in turn.downs_ms]
+    largest = max(turns, key=lambda turn: turn.peak_mib)
     return [
         _median(downs_ms),
         f"{max(downs_ms):.0f}" if downs_ms else "-",
@@ -48,7 +50,8 @@ def crowd_cells(turns: Sequence[CrowdTurn]) -> list[str]:
         str(max(len(turn.errors) for turn in turns)),
         str(max(turn.behind for turn in turns)),
         f"{max(turn.lag_s for turn in turns):.1f}",
-        str(max(turn.peak_mib for turn in turns)),
+        str(largest.peak_mib),
+        str(largest.sockets_mib),
         _median([turn.cpu_s for turn in turns]),
     ]
 

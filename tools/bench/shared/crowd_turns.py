@@ -2,8 +2,11 @@
 
 import multiprocessing
 import os
+import re
+import subprocess
 import sys
 import time
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from http.client import HTTPException
@@ -24,6 +27,7 @@ from tools.bench.shared.paced import Outcome, play_all, sleep_until
 LAG_S_MAX = 2
 #: The time in which a crowd's URLs are signed and its threads start.
 START_S = 0.5
+SAMPLE_INTERVAL_S = 2
 UNSENT_BYTES_MAX = 128 * KIB
 
 
@@ -32,24 +36,43 @@ def beside_crowd(store: Store, files: Path, crowd: Crowd, duration_s: float) -> 
     client = Client(store, files, is_same=crowd.is_same_client)
     turn = CrowdTurn()
     _drop_page_cache(store.folder)
+    in_sockets = Counter[int]()
     used_s = cpu_s(store.pids())
     with _short_send_queues(), _playing(crowd, Client(store, files, is_same=True), duration_s) as playing:
         began_s = time.monotonic()
         for number, clip in enumerate(CLIPS, 1):
+            in_sockets |= socket_bytes()  # keeps the maximum
             _probe(client, clip, turn)
             sleep_until(began_s + duration_s * number / len(CLIPS))
             if playing.ready() or time.monotonic() > began_s + duration_s:
                 break
+        while not playing.ready():
+            in_sockets |= socket_bytes()
+            playing.wait(SAMPLE_INTERVAL_S)
         outcomes = playing.get()
     store.check_running()
     turn.cpu_s = cpu_s(store.pids()) - used_s
-    turn.peak_mib = max(map(peak_resident_bytes, store.pids())) // MIB
+    peaks = {pid: peak_resident_bytes(pid) + in_sockets[pid] for pid in store.pids()}
+    largest = max(peaks, key=lambda pid: peaks[pid])
+    turn.peak_mib = peaks[largest] // MIB
+    turn.sockets_mib = in_sockets[largest] // MIB
     turn.lag_s = max(one.lag_s for one in outcomes)
     turn.behind = sum(one.lag_s > LAG_S_MAX for one in outcomes)
     turn.errors += [one.error for one in outcomes if one.error]
     if turn.errors:
         print(f"the first error at {store.name}: {turn.errors[0]}", file=sys.stderr)
     return turn
+
+
+def socket_bytes() -> Counter[int]:
+    """Return {process: the kernel's memory for its TCP connections}, which counts towards a container's limit."""
+    command = ["ss", "--tcp", "--numeric", "--memory", "--processes", "--oneline"]
+    listing = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+    held = Counter[int]()
+    # The sizes are those of the receive queue, of memory that is allocated ahead, and of the send queue.
+    for pid, *sizes in re.findall(r"pid=(\d+).*skmem:\(r(\d+),.*,f(\d+),w(\d+)", listing):
+        held[int(pid)] += sum(map(int, sizes))
+    return held
 
 
 def beside_light(store: Store, files: Path, light: Crowd, duration_s: float) -> LightTurn:

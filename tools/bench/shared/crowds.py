@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from tools.bench.machine import MIB
 from tools.bench.shared.client import SMALL_BYTES, Client, body_of
+from tools.bench.shared.encrypted_bucket import ENCRYPTED
 from tools.bench.shared.paced import PacedClient, Plan, Role
 
 KBIT, MBIT = 125, 125_000
@@ -53,16 +54,16 @@ class Crowd(NamedTuple):
         duration_s: the length of the measurement.
         """
         is_upload = self.role is PacedClient.upload
+        method = "PUT" if self.role in (PacedClient.upload, PacedClient.pause_upload) else "GET"
         plans = []
         for number in range(self.size):
             arrival_s = start_s + number * ARRIVAL_S
             plan = Plan(
-                url=owner.store.signed("PUT" if is_upload else "GET", self.target.format(number), owner.signer),
+                url=owner.store.signed(method, self.target.format(number), owner.signer),
                 source_host=owner.address,
                 bytes_per_s=self.bytes_per_s,
                 connect_s=arrival_s,
-                # Clients without a rate all ask at the same moment.
-                begin_s=arrival_s if self.bytes_per_s else start_s + self.lead_s,
+                begin_s=start_s + self.lead_s if self.role is PacedClient.ask_once else arrival_s,
                 end_s=(arrival_s if is_upload else start_s) + self.lead_s + duration_s,
                 offset=number * self.viewed_bytes(duration_s),
             )
@@ -81,6 +82,12 @@ CROWDS = {
     "viewers_100": Crowd("downloads at 2 Mbit/s", 100, PacedClient.view, "/film", 2 * MBIT),
     "viewers_1000": Crowd("downloads at 200 kbit/s", 1000, PacedClient.view, "/film", 200 * KBIT),
     "uploaders_200": Crowd("uploads at 400 kbit/s", 200, PacedClient.upload, "/slow/{}", 400 * KBIT),
+    "paused_films": Crowd("1,000 paused downloads of 64 MiB", 1000, PacedClient.pause_download, "/down"),
+    "paused_photos": Crowd("1,000 paused downloads of 1 MiB", 1000, PacedClient.pause_download, "/photo"),
+    "paused_uploads": Crowd("1,000 uploads that pause after 250 kB", 1000, PacedClient.pause_upload, "/slow/{}"),
+    "paused_encrypted": Crowd(
+        "the same to an encrypted bucket", 1000, PacedClient.pause_upload, ENCRYPTED + "/{}", needs="encryption"
+    ),
     "listers_1000": _LISTINGS,
     "other_listers_1000": _LISTINGS._replace(summary="the same with another key and address", is_same_client=False),
 }
@@ -94,7 +101,8 @@ LIGHT = {
 
 
 def provide_clips(client: Client) -> None:
-    """Store what the measured client downloads beside a crowd."""
+    """Store what the measured client downloads beside a crowd, and the object of `paused_photos`."""
+    client.store.request("PUT", client.store.signed("PUT", "/photo"), os.urandom(MIB))
     for clip in CLIPS:
         client.store.request("PUT", client.store.signed("PUT", clip), os.urandom(CLIP_BYTES))
 

@@ -6,7 +6,7 @@ import ssl
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
@@ -23,6 +23,8 @@ BUFFER_BYTES_MIN = 32 * KIB
 #: A client moves the bytes of this time at once, but at least one TLS record.
 STEP_S = 0.05
 RECORD_BYTES = 16 * KIB
+PAUSED_AFTER_BYTES = 250_000
+PAUSE_S_MIN = 8
 SILENCE_S_MAX = 120
 TCP_CLOSE = b"\x07"
 
@@ -56,9 +58,10 @@ class Outcome(NamedTuple):
 
 
 class PacedClient:
-    """One connection, which plays one of the roles `view`, `upload`, `poll` and `ask_once`."""
+    """One connection, which plays one role, such as `view` or `upload`."""
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(self, plan: Plan, arrivals: threading.Barrier) -> None:
+        self._arrivals = arrivals
         self._plan = plan
         self._connection = HTTPConnection(urlsplit(plan.url).netloc)
         self._connection.auto_open = False
@@ -69,11 +72,12 @@ class PacedClient:
         try:
             with closing(self._connection):
                 sleep_until(self._plan.connect_s)
-                self._connect(context)
+                self._connect(context, role)
                 sleep_until(self._plan.begin_s)
                 role(self)
         except (CaseFailed, OSError, HTTPException) as error:
             self.outcome = self.outcome._replace(error=repr(error))
+            self._arrivals.abort()
 
     def view(self) -> None:
         """Ask for the rest of an object, as a video player does, and read it at the rate."""
@@ -86,9 +90,27 @@ class PacedClient:
             for _ in self._steps(plan.step_bytes):
                 if len(response.read(plan.step_bytes)) < plan.step_bytes:
                     raise CaseFailed("a download was cut off")
-            # Bytes in the receive buffer can hide a reset for seconds.
-            if stream.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1) == TCP_CLOSE:
-                raise CaseFailed("a download was reset")
+            _check_open(stream)
+
+    def pause_download(self) -> None:
+        """Ask for an object, and read only the headers."""
+        stream = self._connection.sock
+        self._connection.request("GET", self._plan.path)
+        with self._connection.getresponse() as response:
+            if response.status != HTTPStatus.OK:
+                raise CaseFailed(f"a download got status {response.status}")
+            self._pause()
+            _check_open(stream)
+
+    def pause_upload(self) -> None:
+        """Send the start of an object, and then nothing."""
+        stream = self._connection.sock
+        headers = {"Content-Length": str(100 * PAUSED_AFTER_BYTES)}
+        self._connection.request("PUT", self._plan.path, bytes(PAUSED_AFTER_BYTES), headers)
+        self._pause()
+        stream.settimeout(0)
+        with suppress(ssl.SSLWantReadError):
+            raise CaseFailed(f"a paused upload was ended: {stream.recv(100)!r}")
 
     def upload(self) -> None:
         """Send one object of new bytes at the rate."""
@@ -97,6 +119,12 @@ class PacedClient:
         size_bytes = self._step_count(step_bytes) * step_bytes
         self._connection.request("PUT", self._plan.path, body, {"Content-Length": str(size_bytes)})
         body_of(self._connection)
+
+    def _pause(self) -> None:
+        """Do nothing until the end. If the store was slow to let the crowd in, it still has to hold all at once."""
+        with suppress(threading.BrokenBarrierError):
+            self._arrivals.wait()
+        sleep_until(max(self._plan.end_s, time.monotonic() + PAUSE_S_MIN))
 
     def poll(self) -> None:
         """Read a small object again and again at the rate."""
@@ -108,13 +136,15 @@ class PacedClient:
         self._connection.request("GET", self._plan.path)
         body_of(self._connection)
 
-    def _connect(self, context: ssl.SSLContext) -> None:
+    def _connect(self, context: ssl.SSLContext, role: "Role") -> None:
         connection = self._connection
         stream = connection.sock = context.wrap_socket(socket.socket(), server_hostname=connection.host)
-        stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, SEGMENT_BYTES)
         stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        for buffer in (socket.SO_RCVBUF, socket.SO_SNDBUF):
-            stream.setsockopt(socket.SOL_SOCKET, buffer, max(BUFFER_BYTES_MIN, self._plan.step_bytes))
+        # Paused clients cost a store most with the defaults of loopback, as behind a proxy.
+        if role not in (PacedClient.pause_download, PacedClient.pause_upload):
+            stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, SEGMENT_BYTES)
+            for buffer in (socket.SO_RCVBUF, socket.SO_SNDBUF):
+                stream.setsockopt(socket.SOL_SOCKET, buffer, max(BUFFER_BYTES_MIN, self._plan.step_bytes))
         stream.settimeout(SILENCE_S_MAX)
         stream.bind((self._plan.source_host, 0))
         stream.connect((connection.host, connection.port))
@@ -134,12 +164,19 @@ class PacedClient:
 Role = Callable[[PacedClient], None]
 
 
+def _check_open(stream: socket.socket) -> None:
+    """Raise CaseFailed after a reset, which bytes in the receive buffer can hide for seconds."""
+    if stream.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1) == TCP_CLOSE:
+        raise CaseFailed("a download was reset")
+
+
 def play_all(role: Role, plans: Sequence[Plan], authority: Path) -> list[Outcome]:
     """Run a client for each plan, and wait until all have ended."""
     context = ssl.create_default_context(cafile=authority)
     # Some builds of OpenSSL prefer P-384, with which a crowd's handshakes would fill the processors.
     context.set_ecdh_curve("prime256v1")
-    clients = [PacedClient(plan) for plan in plans]
+    arrivals = threading.Barrier(len(plans))
+    clients = [PacedClient(plan, arrivals) for plan in plans]
     threads = [threading.Thread(target=client.play, args=(role, context), daemon=True) for client in clients]
     for thread in threads:
         thread.start()

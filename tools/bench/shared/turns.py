@@ -20,6 +20,7 @@ from tools.bench.shared.client import TRANSFER_BYTES, Client
 from tools.bench.shared.crowd_results import CROWD_TITLES, LIGHT_TITLES, crowd_cells, light_cells
 from tools.bench.shared.crowd_turns import beside_crowd, beside_light
 from tools.bench.shared.crowds import CROWDS, LIGHT, Crowd, provide_clips, provide_film
+from tools.bench.shared.encrypted_bucket import add_master_key, provide_encrypted_bucket
 from tools.bench.shared.load import Load
 from tools.bench.shared.neighbours import NEIGHBOURS, Neighbour, provide
 from tools.bench.shared.results import Rates, Results, Transfer, Turn, heading, row
@@ -83,10 +84,15 @@ class Turns:
 
     def _start(self, store: Store, neighbours: Sequence[str]) -> Client | None:
         with self._noting_failure(f"the start of {store.name}"):
+            needs = {ROWS[name].needs for name in neighbours}
+            if "encryption" in needs:
+                add_master_key(store)
             store.start(is_proxied=self._options.is_proxied)
             client = Client(store, self._files, is_same=self._options.is_same_client)
             client.prepare()
-            provide(store, {ROWS[name].needs for name in neighbours}, self._files)
+            provide(store, needs, self._files)
+            if "encryption" in needs:
+                provide_encrypted_bucket(store)
             if CROWDS.keys() & neighbours:
                 provide_clips(client)
             paced = {name: one for name, one in (CROWDS | LIGHT).items() if name in neighbours}
