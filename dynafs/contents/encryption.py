@@ -7,6 +7,7 @@ from typing import cast
 import msgspec
 from blake3 import blake3
 
+from dynafs.admission.budget import ByteBudget
 from dynafs.admission.chunk_buffer import ChunkBuffer, Piece
 from dynafs.contents.chunker import EncryptionPlan, UploadPlan, size_mismatch
 from dynafs.contents.digests import BodyDigests
@@ -18,6 +19,8 @@ from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN, compute
 from dynafs.wire.buffers import uncleared_buffer
 
 ETAG_SIZE_BYTES = 16
+#: Beside this many uploads, each piece is encrypted on arrival, so that a client that pauses keeps less than a block.
+CROWD_COUNT = 128
 
 
 class _PlainEtag:
@@ -68,8 +71,11 @@ class BodyEncryptor:
         body = self._body._replace(size_bytes=size_bytes, expected=(), has_md5_etag=False)
         return plan._replace(body=body, describe=self._described)
 
-    async def blocks(self, source: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-        """Yield the blocks of a body, several at a time. Raises BodyIncomplete, DigestMismatch."""
+    async def blocks(self, source: AsyncIterator[bytes], seats: ByteBudget) -> AsyncIterator[bytes]:
+        """Yield the blocks of a body, several at a time. Raises BodyIncomplete, DigestMismatch.
+
+        seats: the budget in which each of the node's uploads has a reservation.
+        """
         # Enough to be hashed and encrypted in a thread. No budget covers it, like the buffers of the connection.
         batch = ChunkBuffer()
         announced_bytes = self._body.size_bytes
@@ -79,7 +85,7 @@ class BodyEncryptor:
             del piece
             if announced_bytes is not None and self._size_bytes > announced_bytes:
                 break
-            if batch.size_bytes >= HANDED_SIZE_BYTES_MIN:
+            if batch.size_bytes >= HANDED_SIZE_BYTES_MIN or seats.reservation_count > CROWD_COUNT:
                 yield await self._encrypted(batch.take_pieces())
         if announced_bytes not in (None, self._size_bytes):
             raise size_mismatch(self._size_bytes, announced_bytes or 0)

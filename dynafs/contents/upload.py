@@ -62,7 +62,7 @@ class Uploader:
         if plan.encryption is not None:
             encryptor = BodyEncryptor(plan, plan.encryption, self._services.clock)
             plan = encryptor.stored_plan(plan)
-            source = encryptor.blocks(source)
+            source = encryptor.blocks(source, self._seats)
         size_bytes = plan.body.size_bytes
         if size_bytes is not None and size_bytes <= self._services.inline_limit_bytes:
             return await self._upload_small(plan, size_bytes, source)

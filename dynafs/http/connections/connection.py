@@ -1,13 +1,13 @@
 """One client connection: aiohttp's, with limits before a request is complete, and half-closed clients.
 
-Its errors are in `rejections`, and its limits on a client that does not read in `reading_watch`.
+Its errors are in `rejections`, its limits on a client that does not read in `reading_watch`, and the age of its
+requests in `dating`.
 """
 
 import asyncio
 import contextlib
-import math
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from typing import Any, cast
 
 from aiohttp import EMPTY_PAYLOAD, StreamReader, web
@@ -16,18 +16,16 @@ from aiohttp.http import RawRequestMessage
 from dynafs.admission.reservation import Transfer
 from dynafs.admission.scheduler import Scheduler
 from dynafs.admission.tickets import Ticket
-from dynafs.aiohttp_internals import HandlerInternals, Parsed, without_body
-from dynafs.api.headers import SCHEME, SENT
+from dynafs.aiohttp_internals import Parsed, without_body
+from dynafs.api.headers import SCHEME
 from dynafs.config import HttpSettings
-from dynafs.coordinator.late_writes import PROMPT_S
-from dynafs.coordinator.sender import SENDER, Presence, Sender
 from dynafs.errors import DynafsError, HeadersTooLarge, Overloaded, RequestInvalid
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
+from dynafs.http.connections.dating import DatedConnection
 from dynafs.http.connections.intake import Intake
-from dynafs.http.connections.reading_watch import UNSENT_SIZE_BYTES_MAX, ReadingWatch, limit_unsent
+from dynafs.http.connections.reading_watch import UNSENT_SIZE_BYTES_MAX, ReadingWatch, limit_unsent, unsent_share_bytes
 from dynafs.http.connections.rejections import Rejections
-from dynafs.http.connections.tcp_state import ACK_DELAY_S_MAX, tcp_state, wait_for_queued_close
 from dynafs.http.connections.tls.transport import TlsTransport
 from dynafs.http.overload import count_overload
 from dynafs.observe import metrics
@@ -43,17 +41,12 @@ LINGER_S = 1.0
 FINISH_CHECK_S = 0.01
 #: Least time for a handler to clean up after its request was cut off.
 CLEANUP_S = 0.25
-TIME_DIGITS_MAX = 15
-#: A read of this size suggests that the bytes have waited for the node, so it says nothing about the client.
-BACKLOG_SIZE_BYTES_MIN = 64 << 10
 
 
-class ClientConnection(HandlerInternals, web.RequestHandler):
+class ClientConnection(DatedConnection):
     """One accepted connection."""
 
     __slots__ = (
-        "_busy_since_s",
-        "_earlier_times",
         "_end",
         "_events",
         "_head_size_bytes",
@@ -62,24 +55,22 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         "_is_busy",
         "_is_counted",
         "_is_cut",
-        "_is_half_closed",
         "_limits",
         "_payload",
         "_reading",
         "_rejections",
-        "_sender",
-        "_sent_after_s",
         "_settings",
         "_size_bytes_max",
         "_socket",
+        "_unsent_bytes_max",
         "address",
         "has_large_headers",
         "is_downloading",
         "is_ending",
         "loop",
+        "request_count",
         "ticket",
         "tls_version",
-        "waking",
     )
 
     def __init__(
@@ -95,17 +86,16 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         **options: Any,
     ) -> None:
         """options: of aiohttp's RequestHandler."""
-        super().__init__(server, loop=loop, **options)
+        super().__init__(server, waking, loop=loop, **options)
         self.loop = loop
         self.ticket = Ticket(scheduler)
-        self.waking = waking
         self._limits = limits
         self._events = events
         self._settings = settings
         self._rejections = rejections
         self._socket: asyncio.Transport | None = None
         self._payload: StreamReader = EMPTY_PAYLOAD
-        self._is_admitted = self._is_busy = self._is_counted = self._is_cut = self._is_half_closed = False
+        self._is_admitted = self._is_busy = self._is_counted = self._is_cut = False
         #: the node stops, so the next response is the last one
         self.is_ending = False
         #: an `Outflow` sends the current response, and limits its memory
@@ -121,12 +111,9 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         self.address = ""
         #: as OpenSSL names it, which it does only until the connection closes; empty without TLS
         self.tls_version = ""
-        #: of the write that is being handled
-        self._sender: Sender | None = None
-        #: for the next `Sender`
-        self._sent_after_s = -math.inf
-        self._earlier_times: Collection[int] = ()
-        self._busy_since_s = -math.inf
+        #: pipelined requests count as one
+        self.request_count = 0
+        self._unsent_bytes_max = 0
 
     def _count(self, transport: asyncio.Transport) -> str:
         """Take a place within the limits; return the limit that allows none, if any."""
@@ -135,11 +122,7 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         self.address = str(peer[0]) if isinstance(peer, tuple) else ""
         self._is_counted = True
         now_s = time.monotonic()
-        # The kernel may have accepted the connection long ago.
-        if (state := tcp_state(transport)) is not None:
-            self._sent_after_s = now_s - state.age_s
-        elif not self.waking.is_catching_up():
-            self._sent_after_s = now_s
+        self._note_accepted(transport, now_s)
         if limit := self._limits.admit(self, self.address, socket.fileno() if socket else 0, now_s):
             self._events.refused(limit, self.address)
         return limit
@@ -170,7 +153,7 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
             return
         self._is_admitted = True
         metrics.http_connections.inc()
-        limit_unsent(transport)
+        self.limit_unsent(UNSENT_SIZE_BYTES_MAX)
         super().connection_made(transport)
         if self._is_cut:
             error = RequestInvalid("URL", "this port serves HTTPS; use https:// instead of http://")
@@ -243,17 +226,6 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
             self._head_size_bytes = 0
             self._note_sending(len(data))
 
-    def _note_sending(self, size_bytes: int) -> None:
-        """Note a piece of a body that is not its last. A request does not age while its body arrives steadily.
-
-        After one gap it ages for good: the rest may come from the kernel of a client that has given up meanwhile.
-        """
-        now_s = time.monotonic()
-        if 0 < size_bytes < BACKLOG_SIZE_BYTES_MIN and now_s - self._sent_after_s <= PROMPT_S:
-            self._sent_after_s = now_s
-            if self._sender is not None:
-                self._sender.sent_after_s = now_s
-
     def _begin_requests(self, size_bytes: int) -> None:
         """Note that requests were parsed; the body of the last one in the queue may follow."""
         if self._head_size_bytes + size_bytes > self._size_bytes_max:
@@ -281,12 +253,15 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         """The connection has a request."""
         if not self._is_busy:
             self._is_busy = True
+            self.request_count += 1
             self._busy_since_s = time.monotonic()
             self._limits.begin_request(self)
 
     def _become_idle(self, *, has_more: bool = False) -> None:
         """No request is being handled. has_more: one has arrived already, and is about to be parsed."""
-        if not has_more and self._sent_after_s < self._busy_since_s:
+        if has_more:
+            self.request_count -= 1  # one that falls back to the general path begins twice
+        elif self._sent_after_s < self._busy_since_s:
             # Not the present: this process may have stood still since it sent the response.
             self._sent_after_s = self._busy_since_s
         self._is_busy = False
@@ -353,44 +328,6 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         """Return whether the request that aiohttp begins now has had its 100 Continue already."""
         return False
 
-    @property
-    def has_left(self) -> bool:
-        """Whether the client has closed the connection, or its side of it."""
-        return self._is_half_closed or self.transport is None
-
-    def begin_write(self, headers: Mapping[str, str]) -> None:
-        """Tell the commits of the current task whose request they carry out (`coordinator.late_writes`)."""
-        stated_ms = _stated_ms(headers[SENT]) if SENT in headers else 0
-        # A proxy may have passed a later write on before this one, which only a stated time can show.
-        earlier_times = () if stated_ms else self._earlier_times
-        self._sender = Sender(self, self._sent_after_s, stated_ms, earlier_times=earlier_times)
-        SENDER.set(self._sender)
-
-    def end_write(self) -> None:
-        """Note that the handler has returned. Tasks that outlive it no longer act for the client."""
-        sender = self._sender
-        assert sender is not None
-        sender.is_answered = True
-        sender.line = None
-        self._earlier_times = sender.own_times or self._earlier_times
-        self._sender = None
-
-    def presence(self) -> Presence:
-        """Return whether the client still waits, also if its close has not been read yet."""
-        if self.transport is None or self.transport.is_closing() or self._is_half_closed:
-            return "gone"
-        state = tcp_state(self.transport)
-        if state is None:
-            return "unsure"
-        if not state.is_open:
-            return "gone"
-        return "waiting" if state.received_s_ago > ACK_DELAY_S_MAX + state.close_delay_s else "unsure"
-
-    async def settle(self) -> None:
-        """Wait until a close that was queued behind the request would have arrived."""
-        if self.transport is not None:
-            await wait_for_queued_close(self.transport)
-
     async def finish_response(
         self, request: web.BaseRequest, resp: web.StreamResponse, start_time: float | None
     ) -> tuple[web.StreamResponse, bool]:
@@ -443,6 +380,14 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
             return False
         return self._is_busy or self._header_timer is not None or self.transport.get_write_buffer_size() > 0
 
+    def limit_unsent(self, size_bytes: int) -> int:
+        """Limit the unsent bytes that the kernel keeps, and return the limit. In a crowd it is lower than requested."""
+        size_bytes = min(size_bytes, unsent_share_bytes(self._limits))
+        if size_bytes != self._unsent_bytes_max and self._socket is not None and not self._socket.is_closing():
+            self._unsent_bytes_max = size_bytes
+            limit_unsent(self._socket, size_bytes)
+        return size_bytes
+
     def pause_writing(self) -> None:
         """Start to check that the client reads."""
         super().pause_writing()
@@ -485,8 +430,3 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
     def log_exception(self, *args: object, **kw: Any) -> None:  # noqa: ARG002  aiohttp's signature
         """Log what aiohttp reports besides `handle_error`."""
         self._rejections.report(self, kw.get("exc_info"), has_left=self._is_half_closed)
-
-
-def _stated_ms(text: str) -> int:
-    """Return the time in an X-Dynafs-Sent, or 0 if it has none."""
-    return int(text) if text.isdecimal() and len(text) <= TIME_DIGITS_MAX else 0

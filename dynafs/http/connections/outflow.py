@@ -18,7 +18,7 @@ from dynafs.http.access.proxies import client_address
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outlet import Data, Sent, offer, room_bytes
 from dynafs.http.connections.pace import Pace
-from dynafs.http.connections.reading_watch import UNSENT_SIZE_BYTES_MAX, limit_unsent
+from dynafs.http.connections.reading_watch import UNSENT_SIZE_BYTES_MAX
 from dynafs.http.errors import status_of
 from dynafs.http.failures import note_failure
 from dynafs.http.fields import Headers
@@ -64,7 +64,7 @@ class Outflow(Pace):
         self._code = ""
         self._fields = {} if name is None else {"bucket": name.bucket, "path": name.path}
         self._offered_bytes = self._taken_bytes = 0
-        self._unsent_bytes_max = UNSENT_SIZE_BYTES_MAX
+        self._unsent_bytes_max = connection.limit_unsent(UNSENT_SIZE_BYTES_MAX)
         self._timer: asyncio.TimerHandle | None = None
 
     @classmethod
@@ -167,10 +167,7 @@ class Outflow(Pace):
 
     def limit_unsent(self, size_bytes: int) -> None:
         """Set how much the kernel keeps for the client."""
-        transport = self._connection.transport
-        if size_bytes != self._unsent_bytes_max and transport is not None and not transport.is_closing():
-            self._unsent_bytes_max = size_bytes
-            limit_unsent(transport, size_bytes)
+        self._unsent_bytes_max = self._connection.limit_unsent(size_bytes)
 
     def offer(self, data: memoryview) -> int:
         """Write as much as has room, and return how much that was. Raises ConnectionError when the client is gone."""

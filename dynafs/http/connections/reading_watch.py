@@ -17,12 +17,25 @@ from dynafs.threads.sockets import unacknowledged_bytes
 UNSENT_SIZE_BYTES_MAX = 768 << 10
 #: The same for a client that is known to be slow: a second of video.
 PACED_UNSENT_SIZE_BYTES_MAX = 256 << 10
+#: Every client gets that limit while more connections than this are open.
+CROWD_COUNT = 128
+#: It gets half of it while more transfers than this have had to wait for their clients.
+WAITING_CROWD_COUNT = 256
 #: The budget for unread responses, such as listings. A byte can be in memory as body, as response and as ciphertext.
 UNREAD_SIZE_BYTES_MAX = 16 << 20
 _TCP_NOTSENT_LOWAT = 25
 
 
-def limit_unsent(transport: asyncio.BaseTransport, size_bytes: int = UNSENT_SIZE_BYTES_MAX) -> None:
+def unsent_share_bytes(limits: ConnectionLimits) -> int:
+    """Return how much the kernel may keep for one more client. Sockets count towards a container's memory."""
+    if limits.total.count <= CROWD_COUNT:
+        return UNSENT_SIZE_BYTES_MAX
+    if len(limits.total.transfers) <= WAITING_CROWD_COUNT:
+        return PACED_UNSENT_SIZE_BYTES_MAX
+    return PACED_UNSENT_SIZE_BYTES_MAX // 2
+
+
+def limit_unsent(transport: asyncio.BaseTransport, size_bytes: int) -> None:
     """Limit the unsent bytes that the kernel keeps for a connection."""
     if (socket := transport.get_extra_info("socket")) is not None:
         # A kernel without this limit keeps more data.

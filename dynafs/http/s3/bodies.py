@@ -232,6 +232,7 @@ async def checked(pieces: AsyncIterator[bytes], fields: Headers, metadata: dict[
         if checksum is not None:
             checksum.update(piece)
         yield piece
+        del piece  # as in `body_of`
     if given is not None and checksum is not None:
         _keep(metadata, given[0], checksum.digest(), given[1])
 
