@@ -4,9 +4,13 @@ import asyncio
 import socket
 import ssl
 from contextlib import ExitStack, suppress
+from types import SimpleNamespace
 
+import pytest
 import uvloop
 
+from dynafs.http.connections.tls import handshake
+from dynafs.sim.environment.loop import run_virtually
 from dynafs.threads.sockets import arrived_bytes
 from tests.support.local_cluster import LocalCluster
 from tests.support.waiting import WAIT_S_MAX
@@ -43,3 +47,37 @@ def test_a_handshake_overtakes_those_of_another_address(tmp_path, monkeypatch):
                 await cluster.stop()
 
     assert uvloop.run(main()) < CROWD / 4
+
+
+@pytest.mark.parametrize(
+    ("request_count", "waited_s", "is_batched"), [(1, 0, False), (1, 2, True), (2, 2, False), (2, 6, True)]
+)
+def test_pool_that_reuses_its_connections_waits_longer_than_a_crowd(request_count, waited_s, is_batched):
+    """Real connections cannot be timed to iterations of the event loop."""
+    begun = []
+
+    class Waiting:
+        begin_exchange = begun.append
+
+    async def main():
+        loop = asyncio.get_running_loop()
+        earlier = SimpleNamespace(time=lambda: loop.time() - waited_s)
+        connection = SimpleNamespace(address="a", loop=earlier, request_count=request_count)
+        handshakes = handshake.Handshakes(None, None, WAIT_S_MAX)
+        for _ in range(CROWD):
+            handshakes.queue(connection, Waiting(), b"")
+        await asyncio.sleep(0)
+        assert (len(begun) > 2) == is_batched
+        await asyncio.sleep(1)
+        assert len(begun) == CROWD
+
+    run_virtually(main())
+
+
+async def test_client_that_has_left_gets_no_key_exchange(make_cluster):
+    cluster = make_cluster(count=1, n=1, r=1, w=1, http={"tls_auto": True})
+    await cluster.launch("n1")
+    with socket.create_connection(("127.0.0.1", cluster.http_ports["n1"]), WAIT_S_MAX) as client:
+        client.sendall(client_hello())
+        client.shutdown(socket.SHUT_WR)
+        assert await asyncio.to_thread(client.recv, 1) == b""

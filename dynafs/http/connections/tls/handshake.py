@@ -6,8 +6,9 @@ Rule: a connection counts from the start, and its handshake has as much time as 
 begins with plain HTTP is told to use HTTPS, within the same limits.
 
 Each iteration of the event loop begins one key exchange for each address. So a client's new connections wait for those
-that it has, and for nobody else's. Go's clients open hundreds that they never need. A queue that lasts is a crowd
-behind one address, and is served in batches. Time in the queue does not count against a client.
+that it has, and for nobody else's. A queue that lasts is a crowd behind one address, and is served in batches. The
+exception is a connection pool, which shows by reusing its connections: Go's clients open hundreds more that they never
+need. It may hide a crowd, so its waits are limited too. Time in the queue does not count against a client.
 """
 
 import asyncio
@@ -19,6 +20,7 @@ from typing import cast
 from dynafs.http.connections.backlog import BATCH_COUNT
 from dynafs.http.connections.certificate import ServerCertificate
 from dynafs.http.connections.connection import ClientConnection
+from dynafs.http.connections.tcp_state import tcp_state
 from dynafs.http.connections.tls.session import Session
 from dynafs.http.connections.tls.transport import TlsTransport
 from dynafs.threads.pool import CORES, OWNER, Pool
@@ -27,8 +29,30 @@ from dynafs.threads.pool import CORES, OWNER, Pool
 HELLO_SIZE_BYTES_MAX = 4 << 10
 #: Once an address has had a queue for this long, each iteration begins a batch of its key exchanges.
 CROWD_AFTER_S = 1.0
+#: The same for a pool, once a connection has waited this long. Go's clients give up after twice that.
+POOL_WAIT_S_MAX = 5.0
+#: A queue counts as a pool's if two of this many first connections have been reused.
+SAMPLE_COUNT = 8
 #: New connections leave a core to those that are established, and take no thread from their hashes.
 _POOL = Pool("handshake", max(CORES - 1, 1))
+
+
+@dataclass
+class _Queue:
+    """The key exchanges of one address, for as long as any wait."""
+
+    since_s: float
+    #: {connection: (the client's hello, when it arrived)}, the oldest first
+    waiting: dict["Handshake", tuple[bytes, float]]
+    sample: list[ClientConnection]
+
+    def is_crowd(self, now_s: float) -> bool:
+        """Return whether the waiting connections are probably needed."""
+        reused_count = sum(connection.request_count > 1 for connection in self.sample)
+        if reused_count < 2:
+            return now_s - self.since_s >= CROWD_AFTER_S
+        _, arrived_s = next(iter(self.waiting.values()))
+        return now_s - arrived_s >= POOL_WAIT_S_MAX
 
 
 @dataclass
@@ -39,35 +63,41 @@ class Handshakes:
     certificate: ServerCertificate
     timeout_s: float
     unfinished: set["Handshake"] = field(default_factory=set)
-    #: {address: {a connection that waits for its key exchange: the client's hello}}
-    _waiting: dict[str, dict["Handshake", bytes]] = field(default_factory=dict)
+    #: by address
+    _queues: dict[str, _Queue] = field(default_factory=dict)
 
     def __call__(self) -> "Handshake":
         """Return the first protocol of a new connection."""
         return Handshake(self)
 
-    def queue(self, address: str, handshake: "Handshake", hello: bytes) -> None:
+    def queue(self, connection: ClientConnection, handshake: "Handshake", hello: bytes) -> None:
         """Begin a key exchange in the address's turn."""
-        if (waiting := self._waiting.get(address)) is not None:
-            waiting[handshake] = hello
+        now_s = connection.loop.time()
+        if (queue := self._queues.get(connection.address)) is not None:
+            queue.waiting[handshake] = (hello, now_s)
+            if len(queue.sample) < SAMPLE_COUNT:
+                queue.sample.append(connection)
         else:
-            self._waiting[address] = {handshake: hello}
-            self._begin_next(address, asyncio.get_running_loop().time())
+            self._queues[connection.address] = _Queue(now_s, {handshake: (hello, now_s)}, [connection])
+            self._begin_next(connection.address)
 
-    def _begin_next(self, address: str, since_s: float) -> None:
-        if waiting := self._waiting[address]:
+    def _begin_next(self, address: str) -> None:
+        queue = self._queues[address]
+        if queue.waiting:
             loop = asyncio.get_running_loop()
-            loop.call_soon(self._begin_next, address, since_s)
-            count = BATCH_COUNT if loop.time() - since_s >= CROWD_AFTER_S else 1
-            for handshake in list(islice(waiting, count)):
-                handshake.begin_exchange(waiting.pop(handshake))
+            loop.call_soon(self._begin_next, address)
+            count = BATCH_COUNT if queue.is_crowd(loop.time()) else 1
+            for handshake in list(islice(queue.waiting, count)):
+                hello, _ = queue.waiting.pop(handshake)
+                handshake.begin_exchange(hello)
         else:
-            del self._waiting[address]
+            del self._queues[address]
 
     def remove(self, address: str, handshake: "Handshake") -> None:
         """Forget a connection that is encrypted or closed."""
         self.unfinished.remove(handshake)
-        self._waiting.get(address, {}).pop(handshake, None)
+        if address in self._queues:
+            self._queues[address].waiting.pop(handshake, None)
 
     def close(self) -> None:
         """Close the connections that are not encrypted yet."""
@@ -125,10 +155,14 @@ class Handshake(asyncio.Protocol):
         else:
             self._tcp.pause_reading()
             self._pause_timer()
-            self._handshakes.queue(self._connection.address, self, data)
+            self._handshakes.queue(self._connection, self, data)
 
     def begin_exchange(self, hello: bytes) -> None:
         """Leave the first step to a thread, if possible: its key exchange and signature can take milliseconds."""
+        state = tcp_state(self._tcp)
+        if state is not None and not state.is_open:  # the client has left while reading was paused
+            self._tcp.abort()
+            return
         session = self._session = Session(self._handshakes.certificate.current_context())
         OWNER.set(self._connection.address)
         try:
