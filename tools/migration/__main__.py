@@ -21,7 +21,8 @@ from tests.support.ports import free_port
 from tools.clients.clients import CLIENTS, environment_of
 from tools.clients.dev_cluster import DevCluster
 from tools.clients.installation import SYSTEM_PATH, Missing, install
-from tools.clients.shell import PAGES, ClientFailed, Shell, blocks
+from tools.clients.recipes import PAGES
+from tools.clients.shell import ClientFailed, Shell, blocks
 from tools.migration import conditions, source
 from tools.migration.contents import contents_of
 from tools.migration.request import ALLOW, Request
