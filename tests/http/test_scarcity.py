@@ -20,7 +20,7 @@ from tests.http.test_new_connections import client_hello
 from tests.http.test_slow_clients import open_from
 from tests.s3.conftest import SINGLE
 from tests.support.file_requests import put
-from tests.support.waiting import WAIT_S_MAX, until
+from tests.support.waiting import WAIT_S_MAX, until, until_equal
 
 MIB = 1 << 20
 PUT = b"PUT /v1/files/d/new HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n"
@@ -135,6 +135,25 @@ async def test_stalled_transfer_gives_its_connection_to_a_new_client(
     finally:
         hang_up(steady)
         hang_up(stalled)
+
+
+async def test_reader_that_has_buffered_ahead_gives_way_although_its_average_rate_is_high(
+    make_cluster, session, monkeypatch
+) -> None:
+    """At the minimum rate, its first 4 MiB would last for four minutes."""
+    monkeypatch.setattr(connection_limits, "LAG_S_MAX", 0.3)
+    cluster = make_cluster(**SINGLE, http={"connections_max": 1, "body_rate_window_s": 600})
+    await cluster.launch("n1")
+    await until(lambda: cluster.nodes["n1"].services.readiness() == "ready")
+    assert await put(session, cluster.file_url("d/old"), bytes(16 * MIB)) == 201
+    reader, writer = await open_from("127.0.0.1", cluster.http_ports["n1"], GET, 64 << 10)
+    try:
+        await reader.readexactly(4 * MIB)
+        await until_equal(201, lambda: put(session, cluster.file_url("d/other"), b"x"))
+        with pytest.raises((ConnectionError, asyncio.IncompleteReadError)):
+            await reader.readexactly(12 * MIB)
+    finally:
+        hang_up(writer)
 
 
 async def test_busy_node_answers_every_handshake_of_a_crowd_from_one_address(make_cluster) -> None:
