@@ -10,6 +10,9 @@ needs. Access can come from:
 
 A session key is a temporary credential, which may have a policy that restricts it (its `limit`). A decision is
 UNMATCHED if nothing allows or denies the request, which is then refused.
+
+`BucketPolicies.may_deny` and `may_have_acls` tell without any read whether a bucket may have a Deny or object ACLs. If
+it has neither, a request that a grant allows does not have to fetch the bucket's rules.
 """
 
 from collections.abc import Iterable
@@ -74,7 +77,7 @@ class Authorizer:
         if isinstance(key, SessionKey) and key.limit:
             if action is not Action.GET_FILE or path is None:
                 return False
-            if not f"{bucket}/{path}".startswith(key.readable):
+            if not f"{bucket}/{path}".startswith(key.readable):  # prefixes that the session may always read
                 return False
         if key.id == ANONYMOUS_ID and self._policies.may_have_acls(bucket):
             return False
@@ -201,6 +204,7 @@ class Authorizer:
         if not rules.follows_acls:
             return decision
         if request.action in SETTING_ACLS:
+            # Public access never allows changing an ACL, so treat the object as private.
             acl: Acl = PRIVATE
         else:
             file = file or await self._named_file(request)

@@ -1,8 +1,11 @@
 """Deletes many objects and versions of one bucket for a single request, such as S3's DeleteObjects.
 
 Each entry of the request is authorized separately and gets its own outcome. Entries with the same path must take effect
-in order, so the request is split into turns that run one after another. Within a turn, unconditional deletes in an
+in order, so the request is split into rounds that run one after another. Within a round, unconditional deletes in an
 unversioned bucket are sent in batches. The rest run as single deletes, in concurrent groups (`Waves`).
+
+A long request must not starve other clients. So `charged` counts the work of each subtask towards this client's share
+of the node, and `next_turn` lets other clients go first.
 """
 
 from collections import Counter
@@ -30,7 +33,7 @@ from dynafs.quorum import QuorumPolicy
 
 #: What one request has in flight: entries that are being admitted, or batches.
 DELETES_AT_ONCE = 16
-#: The files in those batches.
+#: The most objects in all batches that one request has in flight.
 BATCHED_FILES_MAX = 400
 
 
@@ -65,7 +68,7 @@ class DeletionEntry(Protocol):
         ...
 
 
-#: {its `_slot`: an entry that is admitted and has not ended, and what it asks for}
+#: The authorized entries that have no outcome yet, as {`_slot`: (entry, what it asks for)}.
 _Pending = dict[bytes, tuple[DeletionEntry, Write | Removal]]
 
 
@@ -101,15 +104,17 @@ class DeletionGateway:
         """
         quorum = self._buckets.quorum(await self._buckets.find(bucket), *override, is_write=True)
         waves = Waves(self._bulk)
-        for turn in _in_turns(entries):
-            admissions = (charged(_admit(entry)) for entry in turn)
-            admitted = await gather_bounded(admissions, min(len(turn), DELETES_AT_ONCE))
-            pending = {_slot(wanted): (entry, wanted) for entry, wanted in zip(turn, admitted, strict=True) if wanted}
+        for round_entries in _in_rounds(entries):
+            admissions = (charged(_admit(entry)) for entry in round_entries)
+            admitted = await gather_bounded(admissions, min(len(round_entries), DELETES_AT_ONCE))
+            pending = {
+                _slot(wanted): (entry, wanted) for entry, wanted in zip(round_entries, admitted, strict=True) if wanted
+            }
             try:
                 await self._delete_batches(bucket, pending, quorum)
                 await waves.run_all([self._deletion(slot, pending, override) for slot in pending])
             finally:
-                # Only after an interruption. The audit log has no other record of which files may be gone.
+                # Entries remain only after an interruption. Report them, so that the audit log shows what may be gone.
                 for entry, _ in pending.values():
                     entry.end(OutcomeUnknown())
         return quorum.is_available
@@ -150,7 +155,11 @@ class DeletionGateway:
     async def _delete_announced(
         self, batch: DeleteBatch, announcements: dict[bytes, Announcement]
     ) -> dict[bytes, Receipt | DynafsError]:
-        """Delete a batch and store its events. Missing files are left to single deletes, which look for a retry."""
+        """Delete a batch, store its event notifications, and return the outcomes by key.
+
+        A missing object gets no outcome, so it goes on to a single delete. That resends the event if an earlier attempt
+        of the client has deleted the object.
+        """
         try:
             outcomes = dict(await self._batches.delete(batch))
         except BaseException as error:
@@ -188,36 +197,36 @@ class DeletionGateway:
 
 
 def _slot(wanted: Write | Removal) -> bytes:
-    """Return what tells the entries of a turn apart: the key of the file, and the id if a version is removed."""
+    """Return what tells the entries of a round apart: the key of the file, and the id if a version is removed."""
     if isinstance(wanted, Removal):
         return wanted.name.key + b"\0" + wanted.purge.version_id.encode()
     return wanted.name.key
 
 
-def _in_turns(entries: Sequence[DeletionEntry]) -> list[list[DeletionEntry]]:
-    """Split entries into turns: the first entry of each path, then the second ones, and so on.
+def _in_rounds(entries: Sequence[DeletionEntry]) -> list[list[DeletionEntry]]:
+    """Split entries into rounds: the first entry of each path, then the second ones, and so on.
 
-    Consecutive removals of distinct versions share a turn, because their order does not matter. The id "null" shares
+    Consecutive removals of distinct versions share a round, because their order does not matter. The id "null" shares
     none: it can be a second name of a version, or mean the object itself.
     """
-    turns: list[list[DeletionEntry]] = []
-    turns_by_path = Counter[str]()
+    rounds: list[list[DeletionEntry]] = []
+    rounds_by_path = Counter[str]()
     ids_by_path: dict[str, set[str]] = {}
     for entry in entries:
         version_id = entry.version_id or ""
-        ids_in_turn = ids_by_path.setdefault(entry.path, set())
+        ids_in_round = ids_by_path.setdefault(entry.path, set())
         has_id = ID_PATTERN.fullmatch(version_id) is not None
-        shares_turn = has_id and bool(ids_in_turn) and version_id not in ids_in_turn
-        if not shares_turn:
-            turns_by_path[entry.path] += 1
-            ids_in_turn.clear()
+        shares_round = has_id and bool(ids_in_round) and version_id not in ids_in_round
+        if not shares_round:
+            rounds_by_path[entry.path] += 1
+            ids_in_round.clear()
         if has_id:
-            ids_in_turn.add(version_id)
-        turn = turns_by_path[entry.path] - 1
-        if turn == len(turns):
-            turns.append([])
-        turns[turn].append(entry)
-    return turns
+            ids_in_round.add(version_id)
+        index = rounds_by_path[entry.path] - 1
+        if index == len(rounds):
+            rounds.append([])
+        rounds[index].append(entry)
+    return rounds
 
 
 async def _admit(entry: DeletionEntry) -> Write | Removal | None:

@@ -2,6 +2,9 @@
 
 All of these work page by page. Nodes keep nothing between pages: the client sends back the cursor of the previous one.
 The module `restore` restores each single object.
+
+A `Moment` is a bucket at a point in time. `PastReader` looks up objects at a moment: for each, `then` is the version
+that was current (None if there was none), and `is_unavailable` means that its state at that time was not kept.
 """
 
 import re
@@ -34,7 +37,7 @@ __all__ = [
 
 #: Files in one page of a restore.
 RESTORED_FILES_MAX = 1000
-#: Those of them that are in flight.
+#: Files that are restored concurrently.
 RESTORED_AT_ONCE = 64
 #: Time after which a page starts no further file.
 RESTORE_PAGE_S = 5.0

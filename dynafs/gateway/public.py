@@ -3,11 +3,15 @@
 It is stored in two places. The anonymous key has grants, each on a scope: a bucket, a path in one, or all buckets that
 match `prefix*`. A bucket's own record has its ACL settings and its policy, whose statements may allow everyone.
 
-Rule: closing removes the grants, and adds to each such statement the condition that the caller has a key. Both take
-only a quorum, and nodes of every release follow them.
+A `PublicEntry` describes one such grant, ACL or statement. It is *suspended* while the bucket's public access block, or
+the expiry of the anonymous key, keeps it from taking effect. A `PublicClosure` reports what closing has changed.
 
-Alternatives: a public access block leaves statements for one network open, and takes the others from keys too. A Deny
-needs all nodes up. Older nodes would ignore a new switch.
+Rule: closing removes the grants and public ACL settings, and *narrows* each public statement by the condition that the
+caller has an access key. These changes need only a quorum, and nodes of every release obey them.
+
+Alternatives: S3's public access block would leave open the statements that admit everyone from one network, and would
+suspend the other statements even for callers with a key. Adding a Deny needs all nodes up. Older nodes would ignore a
+new setting.
 """
 
 import json
@@ -53,10 +57,10 @@ class PublicGateway:
         self._clock = clock
 
     async def entries(self, bucket: str = "") -> list[PublicEntry]:
-        """Return all that admits requests without a key, or will once it is not suspended."""
+        """Return the grants, ACLs and statements that admit requests without a key, including suspended ones."""
         buckets, entries = await self._read(bucket)
         for name, settings in buckets.items():
-            entries += _stored_in(name, settings)
+            entries += _entries_in_settings(name, settings)
         return sorted(entries, key=lambda entry: entry.bucket)
 
     async def close(self, bucket: str = "", *, dry_run: bool = False) -> PublicClosure:
@@ -69,7 +73,7 @@ class PublicGateway:
         deadline_s = self._clock.monotonic_s() + REQUEST_S_MAX
         buckets, granted = await self._read(bucket)
         _check_separable(granted, bucket)
-        open_buckets = {name: settings for name, settings in buckets.items() if _stored_in(name, settings)}
+        open_buckets = {name: settings for name, settings in buckets.items() if _entries_in_settings(name, settings)}
         if granted and not dry_run:
             granted = await self._withdraw_grants(buckets, bucket)
         closures = [PublicClosure(granted)] if granted else []
@@ -78,14 +82,15 @@ class PublicGateway:
                 return PublicClosure.joined(closures, is_complete=False)
             try:
                 if dry_run:
-                    closure, _ = _closing(name, settings)
+                    closure, _ = _plan_closure(name, settings)
                 else:
                     closure = await self._close_settings(name)
                 closures.append(closure)
             except DynafsError:
                 if not closures or dry_run:
                     raise
-                # The client needs the former policies. Its next request begins here, and gets the error.
+                # Raising would lose the report on what is already closed, with the former policies. The client's next
+                # request begins at this bucket, and gets the error then.
                 return PublicClosure.joined(closures, is_complete=False)
         return PublicClosure.joined(closures, is_complete=True)
 
@@ -93,19 +98,19 @@ class PublicGateway:
         """Return the settings of the buckets, and the anonymous key's grants on them."""
         buckets: dict[str, Mapping[str, str]] = {}
         if bucket:
-            with suppress(NotFound):  # a grant may wait for it
+            with suppress(NotFound):  # a grant can name a bucket that does not exist yet
                 buckets[bucket] = await self._settings.read(bucket)
         else:
             async for name, version in self._files.all_buckets():
                 buckets[name] = version.metadata
         granted = []
         with suppress(NotFound):
-            granted = self._granted(await self._keys.show(ANONYMOUS_ID), buckets, bucket)
+            granted = self._grant_entries(await self._keys.show(ANONYMOUS_ID), buckets, bucket)
         if bucket and not (buckets or granted):
             raise NotFound("bucket", bucket)
         return buckets, granted
 
-    def _granted(self, key: AccessKey, buckets: _Buckets, only: str) -> list[PublicEntry]:
+    def _grant_entries(self, key: AccessKey, buckets: _Buckets, only: str) -> list[PublicEntry]:
         """Return an entry for each grant of the anonymous key and each bucket that it covers.
 
         only: the bucket to report on; empty for all.
@@ -115,13 +120,23 @@ class PublicGateway:
         for scope, rights in sorted(key.grants.items()):
             for name in _buckets_in_scope(scope, buckets, only):
                 settings = buckets.get(name, {})
+                # Bucket ACLs, and the policies of old releases, are stored as grants. Report what the user had set.
                 source: Literal["policy", "acl", "grant"] = "grant"
                 if scope == name and LEGACY_POLICY in settings:
                     source = "policy"
                 elif scope == name and given_by(acl_rights(settings, ACL)) == given_by(rights):
                     source = "acl"
                 has_deny = rules_of(name, settings).has_deny
-                entries.append(PublicEntry(name, source, [scope], [*rights], "expiry" if is_expired else "", has_deny))
+                entries.append(
+                    PublicEntry(
+                        name,
+                        source,
+                        places=[scope],
+                        rights=[*rights],
+                        suspended_by="expiry" if is_expired else "",
+                        has_deny=has_deny,
+                    )
+                )
         return sorted(entries, key=lambda entry: entry.bucket)
 
     async def _withdraw_grants(self, buckets: _Buckets, only: str) -> list[PublicEntry]:
@@ -130,7 +145,7 @@ class PublicGateway:
 
         def changed(key: AccessKey | None) -> AccessKey | None:
             # A retry may find that its first attempt took effect, and must still report that.
-            entries = [] if key is None else self._granted(key, buckets, only)
+            entries = [] if key is None else self._grant_entries(key, buckets, only)
             if key is None or not entries:
                 return None
             _check_separable(entries, only)
@@ -148,7 +163,7 @@ class PublicGateway:
 
         def changes(settings: Mapping[str, str]) -> dict[str, str]:
             nonlocal closure
-            planned, changed = _closing(bucket, settings)
+            planned, changed = _plan_closure(bucket, settings)
             if changed:  # a retry that finds nothing left to do keeps the report of the earlier attempt
                 closure = planned
             return changed
@@ -169,12 +184,12 @@ def _buckets_in_scope(scope: str, buckets: _Buckets, only: str) -> list[str]:
     return [pattern, *(name for name in buckets if covers(scope, name))]
 
 
-def _stored_in(bucket: str, settings: Mapping[str, str]) -> list[PublicEntry]:
-    """Return the entries in a bucket's own record: its suspended ACL, those of files, and statements."""
+def _entries_in_settings(bucket: str, settings: Mapping[str, str]) -> list[PublicEntry]:
+    """Return the entries in a bucket's own record: its suspended ACL, object ACLs, and policy statements."""
     entries = []
     rules = rules_of(bucket, settings)
     if rules.policy and not rules.policy.is_readable:
-        # This node denies everything under it, but others do not.
+        # This node denies everything under a policy that it cannot parse, but newer nodes may allow public access.
         raise NotSafe("judging public access", [f"the policy of bucket {bucket} needs a later release on this node"])
     if ignored := acl_rights(settings, IGNORED_ACL):
         entries.append(PublicEntry(bucket, "acl", [bucket], [*ignored], "IgnorePublicAcls", rules.has_deny))
@@ -199,9 +214,9 @@ def _stored_in(bucket: str, settings: Mapping[str, str]) -> list[PublicEntry]:
     return entries
 
 
-def _closing(bucket: str, settings: Mapping[str, str]) -> tuple[PublicClosure, dict[str, str]]:
+def _plan_closure(bucket: str, settings: Mapping[str, str]) -> tuple[PublicClosure, dict[str, str]]:
     """Return what closing does to a bucket's record, and the settings that change."""
-    entries = _stored_in(bucket, settings)
+    entries = _entries_in_settings(bucket, settings)
     policy = rules_of(bucket, settings).policy
     changes = {IGNORED_ACL: ""} if IGNORED_ACL in settings else {}
     if acls.mode_of(settings) == "on":

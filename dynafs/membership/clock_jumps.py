@@ -28,10 +28,11 @@ from dynafs.ports import Clock, Store
 log = get_logger()
 
 HOUR_MS = 3_600_000
-#: A running node doubts a greater jump. Lifecycle rules wait that long anyway.
+#: The greatest jump that a running node believes at once. Lifecycle rules wait that long anyway.
 JUMP_MS_MAX = HOUR_MS
-#: A starting node doubts that it was off for longer.
+#: The longest time since its last run that a starting node believes at once.
 DOWNTIME_MS_MAX = 35 * 24 * HOUR_MS
+#: The longest time for which a jump stays in doubt.
 DOUBT_MS_MAX = 24 * HOUR_MS
 #: Pause between checks of a clock that has been in doubt since the start.
 WATCH_INTERVAL_S = 1.0
@@ -43,12 +44,12 @@ class _Jump(msgspec.Struct, frozen=True):
 
     from_ms: int
     to_ms: int
-    #: it includes the time for which the node was off
+    #: whether the jump was found at a start, so that it includes the time for which the node was off
     is_at_start: bool = False
 
     @property
     def size_ms(self) -> int:
-        """How much it gained."""
+        """How far the clock has jumped ahead."""
         return self.to_ms - self.from_ms
 
     @property
@@ -67,13 +68,13 @@ class ClockJumps:
         """
         self._clock = clock
         self._store = store
-        #: those in doubt, oldest first
+        #: the jumps in doubt, oldest first
         self._jumps = _stored_jumps(store)
         self._last_run_ms = max([last_run_ms, *(jump.to_ms for jump in self._jumps)])
         #: the wall clock minus the uptime at the last check; None until a check finds the clock set
         self._offset_ms: float | None = None
         self._watching: asyncio.Task[None] | None = None
-        self.doubted_ms()
+        self._check_clock(clock.wall_ms())
 
     def start(self) -> None:
         """Start watching for the correction of a clock that is in doubt.
@@ -87,7 +88,7 @@ class ClockJumps:
     async def _watch(self) -> None:
         while self._jumps:
             await asyncio.sleep(WATCH_INTERVAL_S)
-            self.doubted_ms()
+            self._check_clock(self._clock.wall_ms())
 
     async def close(self) -> None:
         """Stop watching."""
@@ -122,8 +123,8 @@ class ClockJumps:
             new_jump = self._new_jump(now_ms - gained_ms, now_ms, is_at_start=False)
         if new_jump is not None:
             log.warning("clock.jumped", ahead_ms=new_jump.size_ms)
-            # What a running clock gains is no time that has passed. Time in which the node was off counts, or one that
-            # is started only now and then would fall far behind.
+            # Shift the older jumps, so that the new one does not end their doubt. At a start, `gained_ms` is 0:
+            # downtime must count as time that has passed, or a node that runs only now and then would fall far behind.
             jumps = [_Jump(jump.from_ms + gained_ms, jump.to_ms + gained_ms) for jump in jumps]
             jumps.append(new_jump)
         self._save([jump for jump in jumps if now_ms < jump.doubted_until_ms])

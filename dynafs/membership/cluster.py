@@ -126,7 +126,7 @@ class Cluster:
     def may_commit(self) -> bool:
         """Whether this node may finish the commits that it began as an owner.
 
-        Outside the ring, it is not told when a bucket becomes versioned, and could overwrite an object's history.
+        A node outside the ring is not told when a bucket becomes versioned, and could overwrite an object's history.
         """
         view = self._register.view
         return self.me not in view.away and (not view.state.has_history or self.me in view.nodes)
@@ -190,7 +190,7 @@ class Cluster:
         return any(self.membership.link(node).is_distant for node in self.others)
 
     def widest_link(self) -> int:
-        """Return the largest width of a link to another member."""
+        """Return the most parallel transfers that any link to a member needs to make up for packet loss, at least 1."""
         return max([self.membership.link(node).width for node in self.others], default=1)
 
     def is_replying(self, node: str, asked_s: float) -> bool:

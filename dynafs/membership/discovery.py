@@ -4,8 +4,8 @@ A node without members in its settings asks its seeds, until one replies, for th
 state and the addresses of its members. Each node also asks every connected peer that is missing from gossip for its
 gossip port, and contacts it there. Host names are resolved again at each attempt, because containers change addresses.
 
-Machines may swap addresses. So a node that misses a member treats as a seed each address at which it has met another
-node than it expected, and its own former one. One contact is enough: gossip then shows where all the others are.
+Machines may swap addresses. So a node that cannot reach a member also tries its *leads*: its own former address, and
+each address at which an unexpected node has answered. One contact is enough: gossip then shows where the others are.
 """
 
 import asyncio
@@ -59,7 +59,7 @@ async def find_cluster(seeds: Sequence[str], ask_at: AskAt) -> tuple[Introductio
                 decode_ring_state(answer.body)
                 return checked_introduction(answer), bytes(answer.body)
             except (DynafsError, OSError) as error:
-                # A seed's name is not known yet.
+                # Log only the reason of PeerUnreachable: its message would name the node, which is not known yet.
                 reason = error.reason if isinstance(error, PeerUnreachable) else str(error) or type(error).__name__
                 if logged.get(seed) != reason:
                     logged[seed] = reason

@@ -1,16 +1,23 @@
 """Records whether a node has lost an earlier disk, and how far its refill has got.
 
-A *refill* copies (pulls) the node's records from its peers; when it ends, the disk is *complete*. A disk that was
-restored from a snapshot may also hold *zombies*: objects that were deleted since, and whose tombstones the peers have
-already removed (reaped). A *sweep* sets those aside. All of this state is kept in *facts*, named values in the node's
-store.
+A *generation* is the random id of a data directory. Each node stores the first generation that it sees of every peer.
+So if a peer has another generation of this node on record, this node has lost a disk. A disk is in one of these states:
 
-An empty data directory starts a new generation of its node. Each node stores the first generation it saw of every peer.
-A peer that has another generation of this node on record proves that this node lost its disk. A disk that has
-gone back in time (`rollback_watch`) counts as lost too, and becomes a new generation while its node runs.
+- *Blank*: it started empty, and the node does not know yet whether it replaces another disk.
+- *Lost*, and being refilled: it replaces another disk. The *refill* copies (pulls) the node's records from its peers.
+- *Rolled back*: it was restored from a snapshot (`rollback_watch`). It counts as lost, and gets a new generation. It
+  may also hold *zombies*: objects that were deleted after the snapshot, and whose tombstones the peers have already
+  removed (reaped). A *sweep* sets those aside.
+- *Complete*: the refill has ended, or none was needed. `is_lost` stays set after a refill.
 
-A node also stores the latest generation in which it has seen each peer refilled. A snapshot carries these, and so tells
-without any clock which peers have lost a disk since it was taken.
+The store adds its own findings, in `progress`: `doubt` is why the disk may lack writes, for example because it is a
+copy, and `failure` is why it accepts no more writes.
+
+A node also stores the latest generation in which it has seen each peer refilled. After a rollback, comparing these with
+the peers' current generations shows, without any clock, which peers have lost a disk since the snapshot.
+
+The history is kept in *facts*, named values in the node's store. A *hybrid time* is a reading of the hybrid logical
+clock that stamps writes, and the *ceiling* is a stored upper bound on that clock.
 """
 
 import asyncio
@@ -29,7 +36,7 @@ from dynafs.wire.messages.ring import NodeStatus
 STATE_FACT = "refill"
 GENERATION_FACT = "met:"
 REAPED_FACT = "reaped_ms"
-#: These two are written like the positions of peers, and so cause no further report.
+#: Writing a fact with this prefix does not count as a change of the disk, so `rollback_watch` does not report it.
 USED_FACT = PEER_POSITION_FACT
 REFILLED_FACT = PEER_POSITION_FACT + "refilled:"
 _COPIES = (Doubt.COLD_COPY, Doubt.LIVE_COPY)
@@ -115,7 +122,7 @@ class DiskHistory:
         self.checked_by: set[str] = set()
         #: the evidence of a loss that was found since the start, else empty
         self.loss_reason = ""
-        self._is_loss_kept = True
+        self._is_loss_durable = True
         #: held while a loss or a reaping is being stored
         self._lock = asyncio.Lock()
         self._observers: list[Callable[[], None]] = []
@@ -194,7 +201,7 @@ class DiskHistory:
 
     async def note_used(self, wall_ms: int) -> None:
         """Commit the time of the last change. Raises StoreError."""
-        # An old snapshot that runs alone, or refills, is as outdated as before.
+        # Keep the old time until a peer has checked the disk and it is complete: running does not update a snapshot.
         if self.checked_by and self.is_complete:
             self._used_ms = wall_ms
         await self._store.put_fact(USED_FACT, b"%d" % self._used_ms)
@@ -224,8 +231,8 @@ class DiskHistory:
         known = self._store.fact(REFILLED_FACT + node)
         if known is not None and status.generation:
             return known != status.generation.encode()
-        # One of the two is of an earlier release, or they had not met. The ceiling stands still on a node that
-        # coordinates no writes, which errs towards a loss.
+        # One of the two nodes ran an earlier release, or they had not met, so compare times instead. The ceiling stands
+        # still on a node that coordinates no writes, which errs towards reporting a loss.
         return status.lost_before > self._state.used_until
 
     @property
@@ -263,7 +270,7 @@ class DiskHistory:
         """
         self.loss_reason = reason
         self.generation = generation
-        self._is_loss_kept = False
+        self._is_loss_durable = False
         loss = Loss(has_records=True)
         if self.must_refill:
             # What the unfinished refill was to bring back is still missing.
@@ -285,10 +292,10 @@ class DiskHistory:
     async def keep_loss(self) -> None:
         """Return when a noted loss is durable, so that its evidence may be forgotten. Raises StoreError."""
         async with self._lock:
-            if not self._is_loss_kept:
+            if not self._is_loss_durable:
                 await self.progress.renew(self.generation)
                 await self._save()
-                self._is_loss_kept = True
+                self._is_loss_durable = True
                 self.progress.clear_doubt()
 
     @property
@@ -331,9 +338,9 @@ class DiskHistory:
 
     @property
     def heals_by_default(self) -> bool:
-        """Whether the cluster puts failed members out by default, because all its founders supported that.
+        """Whether self-healing, in which the cluster goes on without a failed member, is on by default.
 
-        An empty disk learns this from its peers.
+        It is if the releases of all founders supported it. An empty disk learns this from its peers during its refill.
         """
         return self._state.heals_by_default
 

@@ -7,23 +7,17 @@ and the peer is a *rival*.
 A node that knows of a rival serves nothing and does not vote, so neither side acts on the other's data by a placement
 that may be the wrong one. It forgets its rivals at a restart, and finds those that are still there at once.
 
-A merge does not touch what each node stores about itself, which is never copied between nodes. That state fares as
-follows:
+A merge changes only the ring state. What each node stores about itself is never copied between nodes, and needs no
+merging. None of it is handled here; for reference:
 
-- Kept store keys stay until a state accounts for them, or the master key shows that a rotation has taken them over.
-- The vote on the next version, and the abstention after a lost disk end with the merge's version. No node accepts a
-  proposal that does not descend from its state.
-- A refusal of the node's key ends with a ring of the refusal's version, or when the refusing member turns out to have
-  an older one. That of a member that was never met counts whatever its version.
-- Generations and positions of peers stay. They show the empty or restored disks, which then count as lost and resync.
-- The time when the disk was lost (`lost_before`) only rises. Such a disk confirms nothing about earlier writes, in a
-  review or a sweep for zombies.
-- The newest reaped tombstone only rises.
-- Healing by default is off once a peer that the node resyncs from has it off.
-- The founding's parameters and digest must be equal, or the nodes do not connect.
-- Join tokens are valid only at the disk that issued them.
-- The history of the ring, the progress of jobs and what webhooks were told are the node's own; a later ring version
-  restarts the walk.
+- Encryption keys that a node has saved from a replaced state stay until they are redundant (`kept_keys`).
+- A node's vote or abstention concerns one version, and ends when the merged state reaches that version. A member's
+  refusal of the node ends in the same way, or when that member turns out to have an older ring (`ring_register`).
+- What a node remembers of its peers' disks stays, so empty or restored disks are still detected and refilled.
+- The times of the last disk loss and of the newest removed tombstone only rise, and the default for self-healing only
+  changes to off (`disk_history`).
+- The parameters of the founding are equal on both sides, or the nodes would not have connected.
+- Join tokens, the history of the ring, the progress of jobs and what webhooks were told concern only their own node.
 """
 
 from dynafs.errors import ChangeRefused
@@ -51,6 +45,7 @@ class Forks:
         peer: the node that has the state `theirs`; empty if that is unknown.
         """
         their_relation = relation(theirs, to=mine)
+        # Only a fork can leave no winner. Without a fork, the later state is chosen below.
         winner = prevailing(mine, theirs) if their_relation is Relation.FORKED else mine
         if winner is None:
             self._note_rival(peer, theirs)

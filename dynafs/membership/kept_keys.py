@@ -1,13 +1,18 @@
 """Keeps encryption keys that would otherwise be lost when a node replaces its ring state.
 
-Store keys encrypt the data keys of SSE-S3 objects. The ring state holds them in sets, each wrapped by a master key.
+Each SSE-S3 object is encrypted with its own data key, which is in turn encrypted with one of the cluster's *store
+keys*. The store keys are part of the ring state, the configuration on which all members agree. There they form *key
+sets*, each encrypted (wrapped) with a master key and identified by a hash, its `mark`.
 
-Problem: the store keys exist only in the ring state, and nothing can make them again. A state that replaces another one
-may come from a cluster that never had them.
+Problem: lost store keys cannot be recreated, and the objects that need them become unreadable. But a node can receive a
+newer ring state that never had its keys. For example, the other nodes may have founded the cluster again on empty
+disks, under an old release whose states do not list their ancestors.
 
-Rule: before a node stores a state, it keeps every set of keys that neither this state nor one of its ancestors has.
-That happens with states of earlier releases, which list no ancestors. Reads and exports try these sets, too. One is
-dropped when a later state accounts for it, or when the master key shows that a rotation has taken over all its keys.
+Rule: before a node overwrites its ring state, it saves each key set that neither the new state nor any of that state's
+ancestors lists. Reads and exports try these kept sets too. A kept set is dropped in two cases:
+
+- A later ring state, or one of its ancestors, lists the set (`keep`).
+- The current state turns out to have all keys of the set, wrapped anew by a rotation of the master key (`drop`).
 """
 
 from collections.abc import Collection, Iterable
@@ -40,14 +45,14 @@ class KeptKeys:
     async def keep(self, sets: Iterable[KeySet], successor: RingState) -> None:
         """Make key sets durable before the ring state that holds them is replaced by `successor`.
 
-        A set is left out, or dropped if it was kept before, only if the successor or one of its ancestors lists it. The
-        successor then has it, or a rotation or an operator has ended it.
+        A set needs no keeping, and is dropped if it was kept before, when `successor` or one of its ancestors lists it.
+        Either `successor` still contains that set, or a rotation or an operator has retired the set on purpose.
 
         Raises StoreError.
         """
-        accounted = key_sets_seen(successor)
+        listed_marks = key_sets_seen(successor)
         candidates = dict.fromkeys((*self.sets, *sets))  # in order, without duplicates
-        kept = tuple(key_set for key_set in candidates if key_set.mark not in accounted)
+        kept = tuple(key_set for key_set in candidates if key_set.mark not in listed_marks)
         if kept != self.sets:
             await self._store.put_fact(KEPT_KEYS_FACT, msgspec.msgpack.encode(kept))
             self.sets = kept

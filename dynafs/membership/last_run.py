@@ -3,11 +3,15 @@
 Problem: a clock that goes back has either been corrected or become wrong, and no node can tell which. If it is wrong,
 a default retention ends too soon, and new objects look old as soon as the clock is right again.
 
-Rule: a node keeps the time that it has *reached*. That advances with the uptime, rises to every time that another node
-has shown too, and survives restarts. Only an operator lowers it. While the wall clock is behind it, there is a
-*setback*: writes go on and get the clock's date, default retentions count from the time reached, and the status warns.
-When the clock comes forward again, the dates that it has shown are kept as too early (`causality.early_dates`), and
-members tell each other of these before they expire anything (`membership.peer_clocks`).
+Rule: a node keeps the time that it has *reached*. This time advances with the uptime, and survives restarts. It follows
+the wall clock forward when another node shows the later time too. Only an operator can set it back by more than a small
+tolerance. While the wall clock is behind it, there is a *setback*: writes go on and get the clock's date, default
+retentions count from the time reached, and the status warns.
+
+When the clock comes forward again, the dates that it showed during the setback are recorded as *early dates*. For
+example, at 12:00 the clock is set back to 09:00, and an hour later it is corrected. The dates from 09:00 to 10:00 are
+then three hours early, so the age of an object dated 09:30 counts from 12:30. Members tell each other of early dates
+before they expire anything (`membership.peer_clocks`).
 
 Alternatives: to refuse writes would stop every cluster whose clocks were ahead. To mark each version would need a new
 record format, and an operator could not take the marks back.
@@ -30,7 +34,8 @@ from dynafs.ports import Clock, Store
 log = get_logger()
 
 LAST_RUN_FACT = "last_run"
-#: A node that writes stores the time this often. An idle one stores it with each walk, so that its disk can sleep.
+#: A node that writes stores the time this often. An idle one stores it with each background pass over its data,
+#: so that its disk can sleep.
 STORED_EVERY_MS = 10_000
 
 
@@ -38,11 +43,11 @@ class _Setback(msgspec.Struct, frozen=True):
     """A period in which the wall clock is behind the time reached.
 
     shown: the range of dates that the clock has shown since it was last set.
-    earlier: the ranges that it showed before that, within this setback.
+    previous: the ranges that it showed before that, if it was set several times within this setback.
     """
 
     shown: EarlyDates
-    earlier: tuple[EarlyDates, ...] = ()
+    previous: tuple[EarlyDates, ...] = msgspec.field(default=(), name="earlier")
 
     @property
     def behind_ms(self) -> int:
@@ -83,7 +88,8 @@ class LastRun:
     def __init__(self, clock: Clock, store: Store, jumps: ClockJumps, earlier_ms: int, max_clock_skew_ms: int) -> None:
         """Load the time reached, and compare the wall clock with it.
 
-        earlier_ms: when the node last ran, for a disk on which that was not stored; 0 if it never has.
+        jumps: tracks forward jumps of the clock, which are *in doubt* until the node believes them.
+        earlier_ms: when the node last ran, 0 if it never has. Used only if the disk has no stored time reached.
         """
         self._clock = clock
         self._store = store
@@ -94,18 +100,23 @@ class LastRun:
         self._stored = _read(store) or _Stored(earlier_ms)
         self._setback = self._stored.setback
         self.early = self._stored.early
-        #: the time reached at the last check, and that time minus the uptime
-        self._looked_ms = self._stored.reached_ms
-        self._offset_ms = self._looked_ms - self._uptime_ms()
-        self.behind_ms()
+        #: the time reached, as of the last `_check_clock` or `rise`
+        self._reached_at_check_ms = self._stored.reached_ms
+        #: adding the uptime to this gives the time reached now
+        self._offset_ms = self._reached_at_check_ms - self._uptime_ms()
+        self._check_clock()
         if earlier_ms >= EARLIEST_MS and _read(store) is None:
-            self._save()  # this run may replace the dates that it was taken from
+            self._save()  # this run may replace the dates from which `earlier_ms` was taken
 
     def _uptime_ms(self) -> int:
         return round(1000 * self._clock.uptime_s())
 
     def behind_ms(self) -> int:
         """Return how far the wall clock is behind the time reached, 0 without a setback."""
+        return self._check_clock()
+
+    def _check_clock(self) -> int:
+        """Read the wall clock, update the time reached and the setback, and return how far the clock is behind."""
         reached_ms = self._offset_ms + self._uptime_ms()
         behind_ms = reached_ms - self._clock.wall_ms()
         before = self._setback
@@ -116,7 +127,7 @@ class LastRun:
             behind_ms = 0
         if behind_ms or before is not None:
             self._update_setback(reached_ms, behind_ms)
-        self._looked_ms = reached_ms
+        self._reached_at_check_ms = reached_ms
         old_setback_ms = None if before is None else before.behind_ms
         new_setback_ms = None if self._setback is None else self._setback.behind_ms
         if new_setback_ms != old_setback_ms:
@@ -125,7 +136,9 @@ class LastRun:
 
     def _update_setback(self, reached_ms: int, behind_ms: int) -> None:
         """Begin, extend or end the setback, and note the dates that the clock can have shown since the last check."""
-        new_range = EarlyDates(self._looked_ms - behind_ms, reached_ms - behind_ms, behind_ms)
+        new_range = EarlyDates(
+            first_ms=self._reached_at_check_ms - behind_ms, last_ms=reached_ms - behind_ms, early_ms=behind_ms
+        )
         before = self._setback
         if before is None:
             log.warning("clock.went_back", behind_ms=behind_ms)
@@ -133,27 +146,32 @@ class LastRun:
             return
         shown = msgspec.structs.replace(before.shown, last_ms=reached_ms - before.behind_ms)
         if behind_ms and abs(behind_ms - before.behind_ms) <= self._tolerance_ms:
-            self._setback = _Setback(shown, before.earlier)
+            self._setback = _Setback(shown, before.previous)
             return
         # The clock was set again, so a new range begins.
         # One range for all would also cover the dates between them, which may be those of every other object.
-        earlier = union([*before.earlier, shown])
+        finished_ranges = union([*before.previous, shown])
         margin_ms = self._margin_ms
-        self._setback = _Setback(new_range, earlier) if behind_ms else None
+        self._setback = _Setback(new_range, finished_ranges) if behind_ms else None
+        # Each finished range is early by as much as the clock has come forward since.
         self.learn(
-            EarlyDates(dates.first_ms - margin_ms, dates.last_ms + margin_ms, dates.early_ms - behind_ms)
-            for dates in earlier
+            EarlyDates(
+                first_ms=dates.first_ms - margin_ms,
+                last_ms=dates.last_ms + margin_ms,
+                early_ms=dates.early_ms - behind_ms,
+            )
+            for dates in finished_ranges
             if dates.early_ms > behind_ms
         )
 
     def reached_ms(self) -> int:
         """Return the time reached during a setback, otherwise 0."""
-        return self._looked_ms if self.behind_ms() else 0
+        return self._reached_at_check_ms if self._check_clock() else 0
 
     def counted_ms(self, date_ms: int) -> int:
         """Return the time from which the age of something with this date counts."""
         if self._setback is not None:
-            self.behind_ms()
+            self._check_clock()
         return counted_ms(self.early, date_ms)
 
     def rise(self, shown_ms: int) -> None:
@@ -162,19 +180,21 @@ class LastRun:
         It rises only as far as this node's own clock agrees. So a single clock that is ahead, or a jump that is in
         doubt, leaves no setback when it is corrected.
         """
-        self.behind_ms()
+        self._check_clock()
         agreed_ms = min(shown_ms, self._jumps.steady_ms())
-        if agreed_ms > self._looked_ms:
-            was_off = self._looked_ms >= EARLIEST_MS and agreed_ms - self._looked_ms > JUMP_MS_MAX
+        if agreed_ms > self._reached_at_check_ms:
+            is_large_step = (
+                self._reached_at_check_ms >= EARLIEST_MS and agreed_ms - self._reached_at_check_ms > JUMP_MS_MAX
+            )
             self._offset_ms = agreed_ms - self._uptime_ms()
-            self._looked_ms = agreed_ms
-            if was_off:
+            self._reached_at_check_ms = agreed_ms
+            if is_large_step:
                 self._save()  # or the downtimes of an idle node would add up to a jump
 
     def note(self, shown_ms: int) -> None:
         """Call `rise`, and store the time reached if that is due. Use this when the disk is busy anyway."""
         self.rise(shown_ms)
-        if self._looked_ms >= max(self._stored.reached_ms + STORED_EVERY_MS, EARLIEST_MS):
+        if self._reached_at_check_ms >= max(self._stored.reached_ms + STORED_EVERY_MS, EARLIEST_MS):
             self._save()
 
     def learn(self, early: Iterable[EarlyDates]) -> None:
@@ -186,18 +206,18 @@ class LastRun:
 
     async def confirm(self) -> None:
         """End a setback on an operator's word that the wall clock is right. Raises StoreError."""
-        behind_ms = self.behind_ms()
+        behind_ms = self._check_clock()
         if not behind_ms:
             return
         offset_ms = self._offset_ms - behind_ms
-        confirmed = _Stored(self._looked_ms - behind_ms, None, self.early)
+        confirmed = _Stored(self._reached_at_check_ms - behind_ms, None, self.early)
         await self._store.put_fact(LAST_RUN_FACT, msgspec.json.encode(confirmed))
         self._offset_ms = offset_ms
-        self._looked_ms = confirmed.reached_ms
+        self._reached_at_check_ms = confirmed.reached_ms
         self._setback = None
         self._save()  # a write may have stored the setback again meanwhile
         log.info("clock.confirmed", behind_ms=behind_ms)
 
     def _save(self) -> None:
-        self._stored = _Stored(self._looked_ms, self._setback, self.early)
+        self._stored = _Stored(self._reached_at_check_ms, self._setback, self.early)
         put_fact_soon(self._store, LAST_RUN_FACT, msgspec.json.encode(self._stored))

@@ -1,21 +1,30 @@
 """Decides whether acknowledged writes may have been lost with a disk, and keeps the alarm file `lost-writes` if so.
 
-A node that has lost its disk copies its records back from the other owners, which is a *refill*. Peers that lack
-records at the same time are its *companions*. A *position* is a point in the commit history of a disk.
+A node that has lost its disk copies its records back from the other owners, which is a *refill*.
 
-Problem: a refill trusts the other owners. If they have met the same slip, such as a missing mount, it ends without the
-records. The cluster then looks healthy, and garbage collection removes the chunks that the real disks still list.
+Problem: a refill trusts the other owners. If they have lost their records too, for example because the same mount is
+missing on every machine, the refill ends without them. The cluster then looks healthy, and garbage collection removes
+chunks that the unmounted disks still list.
 
-Rule: nodes tell each other what they are refilling. Before its refill ends, a node creates the file if all owners of
-one of its partitions have lacked records at the same time. Two owners are enough, unless another one is a *witness*: it
-has been running since it last heard from the lost disk, so it has received the same writes. W is not considered, since
-each bucket has its own, in a record that may be lost. While the file exists, the status fails, and the node refuses the
-scan that every collector needs from it (`replica.manifests`).
+Rule: nodes tell each other what they are refilling. Peers that lack records at the same time as this node are its
+*companions*. Before its refill ends, the node creates the alarm file if, for one of its partitions:
 
-A real disk that is put back looks rolled back too. So the disk that stands in for it describes it, by the positions
-that it lacks itself, both to its peers and in the file. A disk that has reached these is the real one. It raises the
-alarm only if clients have written to the stand-in, and all other owners have changed their disks at the same time;
-or if it has set records aside as deleted, although not all other owners could confirm that.
+- all other owners are companions; or
+- some owner is a companion, and none of the remaining owners is a *witness*. A witness has been running since it last
+  heard from the lost disk, so it has received the same writes.
+
+The write quorum is not considered, since each bucket has its own, in a record that may be lost. While the file exists,
+the status fails, and the node refuses the scan that garbage collection needs from it (`replica.manifests`).
+
+When the mount is repaired, the *real disk* replaces the directory that was its *stand-in*. To peers, this looks like
+another loss. So the stand-in describes the real disk, its *predecessor*, both to its peers and in the alarm file: it
+lists the *positions* (points in the node's commit history) that it lacks. A disk that has reached these positions is
+the real one, and the loss is *undone*. The real disk raises the alarm only if:
+
+- clients have written to the stand-in (the real disk is *outdated*), and all other owners are companions; or
+- it has set records aside as deleted, although not all other owners could confirm the deletes.
+
+The evidence is collected in `DiskHistory.loss`; the class `disk_history.Loss` describes each field.
 
 Alternatives: without witnesses, two disks that die in a running cluster would always need an operator. The price is
 that a witness which was frozen or cut off has missed writes without knowing it.
@@ -59,17 +68,18 @@ class LostWrites:
         self._file = file
         self._stored_max = stored_max
         #: a record with a later hybrid time is a new write, not a copy of an old one
-        self._old_until = hybrid_time(clock.wall_ms())
+        self._new_writes_after = hybrid_time(clock.wall_ms())
         #: {peer: what it has last reported}
         self._peers: dict[str, Refilling] = {}
         #: the real disk as the alarm file describes it, if it does
-        self._in_file = decode_predecessor(file.read())
-        #: Whether the disk had no writes of its own at the start. One whose loss only peers can see may have served.
+        self._disk_in_file = decode_predecessor(file.read())
+        #: Whether no client had written to this stand-in when the node started. If only peers can see the loss, the
+        #: node may have served clients before it was noticed.
         self._began_unused = disk.is_blank or disk.progress.doubt is Doubt.BEHIND
         if file.path():
-            self._began_unused = self._in_file is not None and not self._in_file.is_outdated
+            self._began_unused = self._disk_in_file is not None and not self._disk_in_file.is_outdated
         #: whether the file has yet to be created
-        self._is_due = False
+        self._must_create_file = False
         #: set by the jobs that refill chunks
         self.lacks_chunks: Callable[[], bool] = lambda: False
         disk.observe(self._on_loss)
@@ -82,7 +92,7 @@ class LostWrites:
     @property
     def is_noted(self) -> bool:
         """Whether the file exists, or would if the disk allowed it."""
-        return self._is_due or bool(self._file.path())
+        return self._must_create_file or bool(self._file.path())
 
     @property
     def path(self) -> str:
@@ -106,16 +116,17 @@ class LostWrites:
     @property
     def _has_own_writes(self) -> bool:
         """Whether clients may have written to this disk, in addition to what the refill has copied."""
-        return not self._began_unused or self._stored_max() > self._old_until
+        return not self._began_unused or self._stored_max() > self._new_writes_after
 
     def _on_loss(self) -> None:
         """Add what is already known to the evidence on a new loss. A node without peers judges it at once."""
         disk = self._disk
+        # The records are intact only if nothing but chunks was lost.
         disk.loss.has_records &= disk.loss_reason == Doubt.CHUNKS_BEHIND.value
         disk.loss.is_index_behind |= disk.progress.doubt is Doubt.BEHIND
         if disk.progress.missing is not None:
             self._note_missing(disk.progress.missing)
-        self._recognize(self._in_file)
+        self._recognize(self._disk_in_file)
         for peer, refilling in self._peers.items():
             self.note_peer(peer, refilling)
         if not self._cluster.others:
@@ -163,16 +174,16 @@ class LostWrites:
         Removing the file lets garbage collection resume. That happens only if this disk has reached all positions that
         the file lists as missing, and none of the node's partitions may have lost writes.
         """
-        self._old_until = min(self._old_until, self._stored_max())
+        self._new_writes_after = min(self._new_writes_after, self._stored_max())
         ring = self._cluster.view.reading_ring
         owner_sets = {frozenset(owners) for owners in ring.owners if self._cluster.me in owners}
-        is_real_disk_back = self._in_file is not None and self._is_this_disk(self._in_file)
+        is_real_disk_back = self._disk_in_file is not None and self._is_this_disk(self._disk_in_file)
         if not any(map(self._may_have_lost_writes, owner_sets)):
             if is_real_disk_back:
                 self._file.remove()
-                self._in_file = None
+                self._disk_in_file = None
         elif not self._file.path():
-            self._is_due = True
+            self._must_create_file = True
             self.update_file()
         elif is_real_disk_back:
             # What is missing now are the writes to the stand-in.
@@ -190,19 +201,19 @@ class LostWrites:
             return True
         if owners.isdisjoint(loss.companions):
             return False
-        # Beside a lost index, the only chunks of a write may be at stake, and a witness's word is too weak for that.
+        # If the index has lost writes, this disk may still hold their only chunks. Then even a witness is not enough.
         return loss.is_index_behind or intact.isdisjoint(loss.witnesses)
 
     def update_file(self) -> None:
         """Create the file if that is due, and note the first write of a client in it."""
-        if self._is_due:
+        if self._must_create_file:
             self._file.create()
-            self._is_due = not self._file.path()
+            self._must_create_file = not self._file.path()
             self._write(self.predecessor)
-        noted = self._in_file
+        noted = self._disk_in_file
         if noted is not None and not noted.is_outdated and self._has_own_writes:
             self._write(Predecessor(noted.positions, is_outdated=True))
 
     def _write(self, predecessor: Predecessor | None) -> None:
         self._file.write(b"" if predecessor is None else msgspec.json.encode(predecessor))
-        self._in_file = predecessor
+        self._disk_in_file = predecessor

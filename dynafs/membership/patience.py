@@ -4,7 +4,8 @@ Problem: a node that freezes counts as up for seconds, and one that hangs on its
 would give up on healthy nodes that are distant, behind a slow link, or as busy as all others.
 
 Rule: a node is late when it takes many times as long as the others did, and neither its link nor this node's own event
-loop explains that. Its call goes on. Until that has ended the node is overdue, and requests do without it if they can.
+loop explains that. The request stops waiting, but does not cancel the call. Until that call ends, the node is
+*overdue*, and other requests do without it if they can.
 """
 
 import asyncio
@@ -54,7 +55,7 @@ class Patience:
     ) -> list[str]:
         """Wait for {node: call that has just begun}, and return the nodes that are late.
 
-        cost_s: the time that it takes to do without a node. It gets at least as long.
+        cost_s: the extra time that the request needs without a node's reply. No node is late before this has passed.
         can_go_on: returns whether the request can do without the pending calls. By default, it can do without one.
         is_decided: returns whether the pending calls no longer matter. Then the wait ends, and none is late.
         """
@@ -66,9 +67,9 @@ class Patience:
 
         asked_s = self._loop.time()
         await wait_for_enough(calls.values(), can_go_on or (lambda: len(pending()) <= 1))
-        usual_s = max(self._limits.late_s, LATE_FACTOR * (self._loop.time() - asked_s))
+        late_after_s = max(self._limits.late_s, LATE_FACTOR * (self._loop.time() - asked_s))
         are_all_overdue = all(node in self.overdue for node in pending())
-        allowed_s = max(cost_s, 0.0 if are_all_overdue else usual_s)
+        allowed_s = max(cost_s, 0.0 if are_all_overdue else late_after_s)
         due_s = max(asked_s + allowed_s, self._loop.time())
         while nodes := pending():
             await asyncio.wait([calls[node] for node in nodes], timeout=due_s - self._loop.time())
@@ -91,6 +92,7 @@ class Patience:
         asked_s: loop time of the requests.
         due_s: loop time at which this check was due.
         """
+        # A check that runs long after it was due shows that this node's own event loop is lagging.
         if self._me in nodes or self._loop.time() - due_s > LAG_MAX_S:
             return True
         return any(self._loop.time() < self._expected_s(node, asked_s) for node in nodes)
@@ -98,9 +100,11 @@ class Patience:
     def _expected_s(self, node: str, asked_s: float) -> float:
         """Return the loop time until which the link to a node can explain that its reply has not arrived."""
         link = self._membership.link(node)
-        # A round trip that has grown for this peer alone is a symptom, and no excuse.
+        # A round trip that has grown for this peer alone suggests that the peer is stuck. So it counts only up to the
+        # link's round trip without load, or the median of all peers if that is longer.
         common_s = median_low(list(self._round_trips_s().values()) or [0.0])
         round_trip_s = min(link.round_trip_s, max(link.unloaded_round_trip_s, common_s))
+        # Data that is still streaming in or out may be queued ahead of the reply.
         moving_until_s = max(link.busy_until_s, link.sending_until_s) + round_trip_s
         return max(moving_until_s, asked_s + PAUSE_ROUND_TRIPS * round_trip_s)
 

@@ -37,7 +37,7 @@ class PeerPositions:
         self._witnessed: set[str] = set()
         #: positions received since the start, durable or not
         self._received: dict[str, Position] = {}
-        #: peers whose position could not be stored; an idle one will only ever repeat it
+        #: peers whose position could not be stored; the write is retried even if they report the same position
         self._unstored: set[str] = set()
 
     def register(self, dispatcher: Dispatcher) -> None:
@@ -67,23 +67,23 @@ class PeerPositions:
         else:
             is_newer = known == replaces
         if not is_newer:
-            return self._keep(peer) if peer in self._unstored else None
+            return self._store_position(peer) if peer in self._unstored else None
         self._received[peer] = position
-        return self._keep(peer)
+        return self._store_position(peer)
 
     @property
     def own_generation(self) -> str:
-        """The generation that peers are told, empty until the disk is refilled."""
+        """The generation that peers are told, empty until this disk has copied its records from them."""
         return self._disk.generation if self._disk.is_complete else ""
 
     def note_generation(self, peer: str, generation: str) -> None:
         """Remember a peer's `own_generation`."""
-        # A refill may do without a node that is out.
+        # While the cluster goes on without this node, the peer may have been refilled without this node's records.
         if generation and self._cluster.is_in:
             with suppress(StoreError):  # every report repeats it
                 self._disk.note_refilled_peer(peer, generation)
 
-    def _keep(self, peer: str) -> "asyncio.Future[None] | None":
+    def _store_position(self, peer: str) -> "asyncio.Future[None] | None":
         """Start to store a peer's latest position. Return that write, or None if the store has failed."""
         self._unstored.discard(peer)
         if self._store.progress.failure:
@@ -94,7 +94,10 @@ class PeerPositions:
         return stored
 
     def note_predecessor(self, peer: str, position: Position, predecessor: Predecessor | None) -> None:
-        """Remember what a peer has reported with a position, unless `note` has kept that of another disk."""
+        """Remember which lost disk, if any, a peer's disk stands in for. Call `note` with the position first.
+
+        This does nothing if `note` has kept another position, which may belong to another disk of the peer.
+        """
         if self.of(peer) != position:
             return
         self._witnessed.add(peer)

@@ -3,9 +3,17 @@
 The ring state says who the members are and where data is placed. Each version of it is decided by single-decree Paxos.
 The algorithm is in `ring.paxos`; this module is the proposer, and `ring_register` the acceptor.
 
-A node's state is *reliable* unless it may have lost a newer one with a disk. A node that lost its disk has also
-forgotten its votes, so it *abstains* on the next version, except in *unanimous* ballots, which need every voter. A
-*recovery* is a state by which the survivors give up a lost majority; they decide it unanimously.
+Normally a majority of the voters decides. Four situations need more:
+
+- A node has lost its disk. Its ring state may be outdated, and is not *reliable* until `recover` has fetched the latest
+  one. The node has also forgotten its votes, so it *abstains* on the next version, except in *unanimous* ballots, which
+  need every voter.
+- A majority of the members is gone for good. The survivors decide unanimously on a state that gives those members up.
+  That state is called a *recovery* (`ring.recovery`); it is unrelated to the method `recover`.
+- The cluster was founded without some of its configured members. Each decision lists those that have never been seen
+  as *unmet*, because they may hold the data of an earlier cluster (`ring.merge`).
+- A peer's state has *forked* from this node's: neither descends from the other. If the two cannot be merged, the ring
+  is *split*, and that peer is a *rival* until an operator chooses a side (`forks`).
 """
 
 import asyncio
@@ -89,10 +97,11 @@ class RingConsensus:
         others = [node for node in register.state.voters if node != self._me]
         reliable_count = sum(node in replies and replies[node].is_reliable for node in others)
         is_enough = 2 * reliable_count > len(others) or all(node in replies for node in others)
-        # Of two members, the other one is in every majority: a later proposal finds what it has accepted.
+        # A vote is open (pending) if a member has accepted a state, but has not learned the decision. With two members
+        # that is harmless: the other one is in every majority, so a later proposal finds what it has accepted.
         is_pending = len(others) > 1 and any(reply.is_pending for reply in replies.values())
         if is_enough and is_pending:
-            # Its proposer may have been the lost disk. Any new proposal completes the open vote.
+            # This node may have begun the open vote before it lost its disk. Any new proposal completes that vote.
             with suppress(RingChanged, RingUndecided):
                 await self.propose(self.state.renewed())
         if not is_enough or is_pending:
@@ -139,7 +148,7 @@ class RingConsensus:
                 replies[node] = answer.message
                 self.heard_from.add(node)
         if has_fork:
-            # The other side may have put this node out, and then never asks it.
+            # The other side may have decided to go on without this node, and would then never ask for its state.
             await self.tell(list(replies))
         return replies
 
@@ -150,40 +159,45 @@ class RingConsensus:
         later proposal by any node may still get this state decided.
         """
         unmet = self._register.known_unmet
-        if unmet is None:
-            asked_under = self.state
+        if unmet is None:  # this node cannot tell by itself which founders were never seen
+            state_when_asked = self.state
             unmet = await self._ask_unmet()
-            if self.state is not asked_under:
+            if self.state is not state_when_asked:
                 raise RingChanged(self.state.version)
         before = self.state
-        highest_ballot = NO_BALLOT
-        is_offered = False  # whether an attempt has won the promises for this node's own value
         proposer = f"{self._me} {self._clock.random_bytes(PROPOSER_SIZE_BYTES).hex()}"
         if not can_follow(state, before.version):
             raise RingChanged(before.version)
-        state = following(before, state, unmet)
+        with_ancestors = following(before, state, unmet)
+        await self._run_ballots(before, with_ancestors, proposer)
+
+    async def _run_ballots(self, before: RingState, state: RingState, proposer: str) -> None:
+        """Try ever higher ballots until `state` is decided as the successor of `before`. Raises like `propose`."""
         is_recovery = starts_recovery(state, before.version)
-        is_unanimous = is_recovery
         voters = [node for node in state.voters if node in before.nodes] if is_recovery else before.voters
-        value = encode_ring_state(state)
         others = [node for node in state.nodes if node != self._me]
+        value = encode_ring_state(state)
+        highest_ballot = NO_BALLOT
+        is_unanimous = is_recovery
+        was_offered = False  # whether any attempt so far has won the promises for this node's own value
         for attempt in range(ATTEMPTS_MAX):
             ballot = next_ballot(proposer, max(highest_ballot, self._register.promised))
             proposal = Proposal(before.version + 1, ballot, voters, value, is_unanimous)
             is_decided = await self._attempt(proposal, is_recovery=is_recovery)
+            was_offered |= proposal.is_promised and proposal.is_own
             if is_decided:
+                # Paxos may have replaced the value by one that a voter had accepted earlier.
                 await self._register.learn(decode_ring_state(proposal.value))
-            is_offered |= proposal.is_promised and proposal.is_own
-            # A voter that had accepted it, or a later attempt of this node, may have completed the vote.
-            is_own_chosen = proposal.value == value if is_decided else self.state == state
-            has_won = is_offered and is_own_chosen
-            if is_decided or has_won:
-                await self._announce(others, proposal.value if is_decided else value)
-            if has_won:
+                await self._announce(others, proposal.value)
+                if was_offered and proposal.value == value:
+                    return
+            elif was_offered and self.state == state:
+                # Another proposer has found this node's value at a voter, and has completed the vote on it.
+                await self._announce(others, value)
                 return
             if self.state.version > before.version:
                 raise RingChanged(self.state.version)
-            # A voter that abstains takes part in unanimous ballots, so every other attempt is one.
+            # A voter that abstains takes part in unanimous ballots, so ordinary and unanimous attempts alternate.
             is_unanimous = is_recovery or (proposal.has_abstention and not is_unanimous)
             highest_ballot = max(highest_ballot, proposal.seen, proposal.ballot)
             longest_pause_s = PAUSE_S_MAX * (attempt + 1) / ATTEMPTS_MAX

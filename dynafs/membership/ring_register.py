@@ -1,8 +1,16 @@
 """Stores a node's current ring state (members and data placement) and its Paxos vote on the next one.
 
-A node is *trusted* to serve if it is both reliable and admitted. It is *reliable* unless it may have lost a newer state
-with a disk. It is *admitted* unless a member with a newer ring has *shut it out*, or the ring has split in two. A
-*guess* is a cluster that was founded without a member (an *unmet* founder) that another founding has met.
+A node is *trusted* to serve requests if two conditions hold:
+
+- Its state is *reliable*: it cannot have lost a newer state with a disk. `DiskHistory` tells whether the node still has
+  its first disk (`is_first`), has lost one (`is_lost`), runs on an old snapshot (`is_rolled_back`), or runs on a copied
+  directory that peers have yet to confirm (`is_unchecked_copy`). After a loss, `abstain` makes the state reliable.
+- It is *admitted*: no member with a newer ring has *shut it out* (`refusal`), and no peer has a conflicting ring that
+  cannot be merged with its own (`forks.rivals`, a *split*).
+
+The members of the first ring are the *founders*, and one that the cluster has never seen is *unmet*. Suppose that n1
+and n2 lose their disks, and found the cluster again while n3 is down. Their ring lists n3 as unmet, but n3's ring has
+met all three. The new ring is then called a *guess*, and n3 must not simply adopt it (`_set_apart`).
 
 This module is the acceptor and does no network calls; `ring_consensus` is the proposer. A node stores each promise and
 each accepted value before it replies. It adopts a decided state from any node that has it, if that state descends from
@@ -49,9 +57,9 @@ HISTORY_FACT = "ring_history"
 #: Last version on which a node that lost its disk does not vote, because its earlier promises are lost.
 SILENCE_FACT = "ring_silence"
 REFUSAL_FACT = "ring_refusal"
-#: Directory format that keeps out versions which take the number of copies from their settings, or drop history.
+#: Directory format that keeps out releases which take the number of copies from their settings, or drop history.
 RAISED_N_FORMAT = 2
-#: Keeps out versions that would put two copies on nodes that share a disk.
+#: Directory format that keeps out releases that would put two copies on nodes that share a disk.
 SHARED_DISKS_FORMAT = 4
 
 #: Called with the previous and the new ring state.
@@ -170,15 +178,15 @@ class RingRegister:
     def known_unmet(self) -> tuple[str, ...] | None:
         """The other founders that have been absent since the founding, or None if this node cannot tell.
 
-        The next decision records them in the ring state. Before the first one, only a founder that serves from its
+        The next decision records them in the ring state. Before the first decision, only a founder that serves from its
         first disk can tell: after a loss, a member may have met the earlier disk.
         """
         state = self.state
         disk = self._disk
-        is_unrecorded = not state.descent and state.epoch_max == 1
-        if is_unrecorded and not (disk.is_first and self._me in state.nodes):
+        is_before_first_decision = not state.descent and state.epoch_max == 1
+        if is_before_first_decision and not (disk.is_first and self._me in state.nodes):
             return None
-        founders = state.nodes if is_unrecorded else state.unmet
+        founders = state.nodes if is_before_first_decision else state.unmet
         return tuple(
             node for node in founders if node != self._me and not (disk.is_first and disk.has_generation(node))
         )
@@ -211,7 +219,7 @@ class RingRegister:
         A restart does not end this, because nodes that are shut out together could form a quorum of their own.
         """
         if by in self.unmet and by in self.view.nodes:
-            # It has a ring that this cluster knows nothing of, so the numbers say nothing.
+            # An unmet founder has a ring from another founding. Its version is not comparable, so treat it as newer.
             version = max(version, self.state.version + 1)
         if by not in self.view.nodes or version <= (self.refusal or self.state).version:
             return
@@ -229,7 +237,8 @@ class RingRegister:
         follows_recovery = refusal.version // VERSION_JUMP != self.state.version // VERSION_JUMP
         if not follows_recovery:
             self.refusal = None
-            put_fact_soon(self._store, REFUSAL_FACT, msgspec.json.encode(KeyRefusal(by, 0, "")))
+            outdated = KeyRefusal(by, version=0, reason="")  # the next start drops it
+            put_fact_soon(self._store, REFUSAL_FACT, msgspec.json.encode(outdated))
 
     def _shut_out(self, by: str, version: int, reason: str) -> None:
         self.refusal = KeyRefusal(by, version, reason)
@@ -348,6 +357,7 @@ class RingRegister:
         if mine.version > 1 or not self._has_served_before or self._me not in mine.nodes:
             return None
         mine = replace(mine, unmet=self.unmet)
+        # Merging the state with itself gives a later version with the same placement.
         return merged(mine, mine) if is_guess(theirs, beside=mine) else None
 
     async def _change(self, successor: Callable[[RingState], RingState | None]) -> None:

@@ -6,13 +6,18 @@ A *cold copy* is a data directory that was copied while its node was shut down.
 Problem: a directory restored from a snapshot looks intact, but lacks confirmed writes, promises and votes, and holds
 files that were deleted since.
 
-Rule: a node reports the position of its disk to its peers after it has stored changes, and when it stops. While it is
-idle it repeats its last report, which only a peer that has forgotten it stores, so that disks can spin down.
-Each peer replies with the position that it remembers. If that is not part of the disk's history, the
-disk counts as lost (`resync.refill`). The same holds if the store itself finds writes missing (`storage.progress`). A
-cold copy may or may not be the latest state, so it answers no reads until every peer has been asked.
-If a peer remembers a run that the disk has never seen, the disk may be a replaced one that is started to rescue files:
-it is set aside before that peer can send it a delete (`repair.rescue`).
+Rule: a node reports the position of its disk to its peers after it has stored changes, and when it stops. Each peer
+replies with the position that it remembers. If the disk has never reached that position, it counts as lost, and is
+*refilled* from the peers (`resync.refill`). There are four special cases:
+
+- The store itself may find writes missing when it is opened (`progress.doubt`). That counts as a loss too.
+- A cold copy may or may not be the latest state, so the node answers no reads until every peer has been asked.
+- If a peer remembers a whole run that the disk has never seen, an operator may have put back a replaced disk to rescue
+  files. Its data is set aside before that peer can send a delete (`repair.rescue`).
+- An idle node repeats its last report. A peer stores that only if it has forgotten it, so that disks can spin down.
+
+`DiskHistory` records a loss, and which peers have checked the disk (`checked_by`). `PeerPositions` answers the reports
+of peers. Reports also carry the evidence by which `LostWrites` judges whether several nodes have lost the same writes.
 
 Alternatives: a position in every acknowledgement would leave no gap, but costs the coordinator a sync per write.
 Waiting for all peers at every start would keep a cluster down after a power cut that one machine did not survive.
@@ -75,7 +80,7 @@ class RollbackWatch:
         self._clock = clock
         self._highest_time = highest_time
         self._keep_old_data = keep_old_data
-        #: False for an empty disk and its refill, whose peers remember the runs of its predecessor
+        #: whether there may be data to rescue; False for a disk that started empty and is not refilled yet
         self._has_old_data = not disk.must_refill or disk.is_rolled_back
         self._lost_writes = lost_writes
         self.positions = PeerPositions(cluster, store, disk, lost_writes)
@@ -87,7 +92,8 @@ class RollbackWatch:
         self._checks: dict[str, asyncio.Future[None]] = {}
         #: peers that lack the current position, longest waiting first
         self._due: dict[str, None] = {}
-        #: What peers are told. Not the latest position: storing theirs advances that, so reports would never end.
+        #: The position that peers are told. It is not always the latest one: storing a peer's report advances this
+        #: disk's position too, so two nodes would report to each other forever.
         self._announced: Position | None = None
         self._announced_s = clock.monotonic_s()
         self._has_advance_failed = False
@@ -133,7 +139,8 @@ class RollbackWatch:
                 await asyncio.sleep(RETRY_S)
 
     def _is_up(self, peer: str) -> bool:
-        # A member that is out counts too: its requests wait for the check, and it needs this node's vote to return.
+        # Unlike `Cluster.is_up`, this includes a member that the cluster has decided to go on without. Its requests
+        # wait for the check, and it needs this node's vote to return.
         return self._cluster.membership.is_up(peer)
 
     async def _watch(self) -> None:
@@ -187,7 +194,7 @@ class RollbackWatch:
         self._due |= dict.fromkeys(self._cluster.others)
 
     def _report_refill(self) -> None:
-        """Exchange generations at once: a snapshot may be the operator's next step."""
+        """Exchange disk ids (generations) with peers right after a refill: the operator may take a snapshot next."""
         if self._task is not None and not self._task.cancelling():
             for node in filter(self._is_up, self._cluster.others):
                 self._start_report(node)
@@ -226,7 +233,7 @@ class RollbackWatch:
         if remembered is not None and not self._progress.has_reached(remembered):
             self.note_loss(f"{peer} remembers a later state of the disk")
             lost_writes.note_later_state(peer, remembered, reply)
-            start_of_run = Position(remembered.run, 1)
+            start_of_run = Position(remembered.run, commits=1)
             if self._has_old_data and not self._progress.has_reached(start_of_run):
                 await self._keep_old_data()
         self._disk.checked_by.add(peer)

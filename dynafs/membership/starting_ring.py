@@ -65,8 +65,13 @@ async def check_ring(store: Store, ring_digest: bytes) -> None:
 async def load_ring(store: Store, first: Ring, remembered: RingState | None) -> RingState:
     """Return the ring state to start with.
 
-    The copy replaces the index's state only if its version is higher, and either the index has lost writes and the copy
-    descends from its state, or that state has a single replica. The encryption keys of the losing state are kept.
+    Normally that is the state in the index. The copy in the file replaces it only if the copy has a higher version, and
+    one of these holds:
+
+    - The index has lost writes, and the copy descends from the index's state.
+    - The index's ring has a single replica, as when a node that founded the cluster alone has lost its index.
+
+    The encryption keys of the discarded state are saved first (`KeptKeys`).
 
     first: the ring to use if the index has none.
     remembered: the copy outside the index, if there is one.

@@ -34,7 +34,7 @@ def write_ring_file(directory: Path, state: RingState) -> None:
         if not exists(path) or path.read_bytes() != data:
             write_durably(path, data)
     except OSError as error:
-        # Not LASTING: only the next change of the ring tries again.
+        # Let a single failure count, because the write is not retried before the next change of the ring.
         count_file_failure("update its copy of the ring", error, path, REPEATED._replace(count_min=1))
 
 
