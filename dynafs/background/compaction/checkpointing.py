@@ -31,7 +31,7 @@ log = get_logger()
 RATE_BYTES_PER_S_MAX = 32 << 20
 #: The same when the previous checkpoint holds space that is needed.
 HURRIED_BYTES_PER_S_MAX = 1 << 30
-#: A new checkpoint reads the whole index. It is taken early for this share of dead bytes in the previous one.
+#: A checkpoint is replaced early once this share of it is deleted ("dead") data. Replacing it reads the whole index.
 DEAD_SHARE = 0.25
 #: The same on request or above the soft mark.
 URGENT_DEAD_SHARE = 0.01
@@ -54,7 +54,8 @@ class Checkpointer:
         self._register = register
         self._store = store
         self._clock = clock
-        self._progress = store.progress
+        #: the disk's write position, which shows whether anything was written or lost; unrelated to `job.progress`
+        self._disk_progress = store.progress
         self._interval_s = 0.0
         #: the disk's write position when this process began its last checkpoint; None if a new one is needed anyway
         self._position: Position | None = None
@@ -69,11 +70,11 @@ class Checkpointer:
         self._is_hurried = False
         #: whether the last attempt has failed for lack of space
         self._lacks_room = False
-        #: number of renewals that were requested
+        #: the number of the latest request by `renew`. A run serves only the requests that came before its start.
         self._renewals = 0
-        #: how many of them came before the start of the last run that has ended
+        #: the latest request that a finished run has tried to serve
         self._tried_renewals = 0
-        #: how many of them came before the start of the last successful run
+        #: the latest request that a run has served successfully
         self._done_renewals = 0
 
     def schedule(self, jobs: JobRegistry, interval_s: float) -> None:
@@ -142,6 +143,7 @@ class Checkpointer:
         is_filling = bool(self._store.reached_mark())
         excess_bytes = before_bytes - self._store.index_size_bytes()
         if not self._is_worth_replacing(excess_bytes, is_requested=job.is_requested, is_filling=is_filling):
+            # A checkpoint that has failed for lack of space is retried once there is room.
             if self._lacks_room and self._interval_s and not is_filling:
                 self._job.run_soon(FIRST_AFTER_S)
             return 0
@@ -150,8 +152,9 @@ class Checkpointer:
             self._job.run_soon()
             return 0
         try:
-            await self._renew_for(job)
+            await self._take_now_for(job)
         except StoreError:
+            # The compaction fails too only if the old checkpoint wastes a notable amount of space.
             if excess_bytes >= DEAD_BYTES_MIN:
                 raise
         return max(before_bytes - self._size_bytes, 0)
@@ -173,7 +176,7 @@ class Checkpointer:
         bytes_min = 0 if is_requested else DEAD_BYTES_MIN
         return dead_bytes >= max(share_min * self._size_bytes, bytes_min)
 
-    async def _renew_for(self, job: Job) -> None:
+    async def _take_now_for(self, job: Job) -> None:
         """Take a checkpoint now, and show its progress in another job too."""
 
         def show() -> None:
@@ -197,7 +200,7 @@ class Checkpointer:
             self._size_bytes = 0
             self._lacks_room = False
             return
-        if self._progress.doubt is not None:
+        if self._disk_progress.doubt is not None:
             # The disk may have lost writes. Until it has started a new generation, the good checkpoint must stay.
             job.run_soon(FIRST_AFTER_S)
             return
@@ -209,7 +212,7 @@ class Checkpointer:
         self._lacks_room = False
         renewals = self._renewals
         try:
-            self._progress.check_in_place()
+            self._disk_progress.check_in_place()
             if job.is_requested or not await self._is_current():
                 await self._take(job)
             else:
@@ -235,13 +238,15 @@ class Checkpointer:
 
     async def _is_current(self) -> bool:
         """Return whether the last checkpoint has every change."""
-        is_unchanged = self._position is not None and self._position == self._progress.position
-        return is_unchanged and not self._progress.has_changed and bool(await asyncio.to_thread(self._writer.latest))
+        is_unchanged = self._position is not None and self._position == self._disk_progress.position
+        return (
+            is_unchanged and not self._disk_progress.has_changed and bool(await asyncio.to_thread(self._writer.latest))
+        )
 
     async def _take(self, job: Job) -> None:
         """Write a new checkpoint, and note what it covers. The writer verifies it before it replaces the old one."""
         now_ms = self._clock.wall_ms()
-        position = self._progress.position
+        position = self._disk_progress.position
         self._position = None
         steps = self._writer.take(now_ms, is_urgent=self._is_outdated)
         dropped_bytes = self._dropped_bytes
@@ -268,6 +273,7 @@ class Checkpointer:
             try:
                 while size_bytes := await loop.run_in_executor(thread, lambda: next(steps, 0)):
                     job.progress.advance(size_bytes)
+                    # While the writer copies the files that it shares with the index, it must not pause or abort.
                     if not self._writer.is_separating:
                         await self._step(job, size_bytes)
             finally:
@@ -279,5 +285,5 @@ class Checkpointer:
             raise _GaveWay
         is_hurried = self._is_hurried or self._is_outdated
         if is_hurried:
-            job.note_repair()
+            job.note_repair()  # exempts this step from the budget for routine work
         await job.step(job.pace_s(size_bytes, HURRIED_BYTES_PER_S_MAX if is_hurried else RATE_BYTES_PER_S_MAX))

@@ -3,6 +3,9 @@
 Small files are stored inside their records, so their old values stay in the index's table files until those are
 rewritten. The store divides the index into key ranges, called *slices*, and estimates the dead bytes in each. The
 storage engine drops only values that were overwritten or deleted, so a wrong estimate loses nothing.
+
+A node without replicas also keeps a checkpoint of its index, here called the *copy*. The deleted files take space there
+too, until the copy is replaced.
 """
 
 import asyncio
@@ -15,9 +18,10 @@ from dynafs.ports import Store
 
 #: Slices of the index that are compacted at once while there is room. Each step also rewrites the newest tables.
 STEP_SLICES_MAX = 8
-#: Slices that a thorough run compacts however little of them is dead, so that a small index keeps nothing deleted.
+#: Slices that `compact_spare` compacts however little of them is dead, so that a small index keeps nothing deleted.
 SPARE_SLICES = 4
-#: An index that has run out of space, maybe long before, is reopened by the next attempt, with more of the ballast.
+#: Retries on a full disk. They can succeed because the store reopens an index that has run out of space, and gives it
+#: more of the disk space that it holds in reserve (the ballast).
 RETRIES_MAX = 2
 RETRY_S = 1.0
 
@@ -41,7 +45,7 @@ class IndexCompactor:
     """Compacts the deadest slices of one node's index."""
 
     def __init__(self, store: Store, job: Job, step: Callable[[int], Awaitable[None]]) -> None:
-        """step: ends a step of the job that has rewritten so many bytes."""
+        """step: is called with the bytes that were just rewritten, and pauses to keep to the job's rate limit."""
         self._store = store
         self._job = job
         self._step = step
@@ -50,8 +54,8 @@ class IndexCompactor:
         self.freed_bytes = 0
         #: dead bytes that have left the index since the copy was last told
         self._dropped_bytes = 0
-        #: `Store.replaced_record_bytes` when spare slices were last compacted
-        self._spared_at: int | None = None
+        #: `Store.replaced_record_bytes` when `compact_spare` last did its work
+        self._last_replaced_bytes: int | None = None
 
     async def compact(self, share_min: float, turn_s: float) -> bool:
         """Compact the slices of which at least `share_min` is dead. Raises StoreError.
@@ -74,14 +78,15 @@ class IndexCompactor:
     async def compact_spare(self) -> None:
         """Compact a few slices however little of them is dead. Raises StoreError.
 
-        Unless the run was requested, this waits for a record to be replaced, so that an idle disk can sleep.
+        Unless the run was requested, this does nothing if no record was replaced since the last call, so that an idle
+        disk can sleep.
         """
         replaced_bytes = self._store.replaced_record_bytes()
-        if replaced_bytes != self._spared_at or self._job.is_requested:
+        if replaced_bytes != self._last_replaced_bytes or self._job.is_requested:
             for _ in range(SPARE_SLICES):
                 if self._store.dead_index_bytes():
                     await self._compact_once(0.0, 1)
-            self._spared_at = replaced_bytes
+            self._last_replaced_bytes = replaced_bytes
 
     async def _compact_once(self, share_min: float, slices_max: int) -> int | None:
         """Compact up to `slices_max` slices; return their dead bytes, or None if no slice has enough of them."""

@@ -5,20 +5,22 @@ that the index no longer uses. A segment is *pinned*, and must stay, while it ho
 The soft and hard *marks* are the disk's watermarks. A *thorough* run also goes after small gains; there is about one
 per interval. This module only chooses the work: `segment_rewriter` and `index_compaction` remove the data.
 
-Rule: a segment, or a slice of the index, is rewritten when half of it is dead. Deletes start that within a minute.
-Above the soft mark and on demand, space matters more than write amplification: the emptiest are rewritten even if they
-are mostly live. A run chooses anew after each turn, so a cheap gain never waits for days behind expensive ones.
+A run frees space, and then compresses. It rewrites the emptiest segments first, and chooses anew after each turn
+(`TURN_S`), so that a cheap gain never waits for days behind expensive ones. There are four reasons to rewrite:
 
-Freeing follows what clients delete, so the budget of routine work does not hold it back, and with a backlog neither
-does its own rate. It still gives way to slow requests, and keeps to an operator's limit.
+- Half of a segment or slice is dead. A delete starts a run within a minute.
+- Space is *urgent*, because the disk is filling up or a caller *demands* it (`free_now`). Then even mostly live
+  segments are rewritten.
+- Bytes are *owed* (`free_soon`). Erasure coding and ring changes drop chunks to make room, but may leave each segment
+  mostly live. So the emptiest segments are rewritten until as much is freed as was dropped. This waits until the
+  handoff to other nodes is done, which thins out all segments evenly; else each would be rewritten many times.
+- Compression is on, and a sample shows that it saves a quarter of a segment. Chunks are compressed whenever they move.
+  The open segment is included once no new chunk arrives. Its chunks join the other moved ones, so pauses leave no
+  small files behind, and nothing is compressed twice.
 
-With compression, chunks are compressed as they move, and a segment is also rewritten if a sample shows that this saves
-a quarter of it. The open segment is included once no new chunk arrives. What it held joins the other moved chunks, so
-pauses leave no small files behind, and nothing is compressed twice.
-
-A conversion or a ring change is meant to make room, but may leave a segment mostly live. So compaction owes the bytes
-that conversion and handoff have dropped, and rewrites the emptiest segments until as many are freed. Handoff thins out
-all segments evenly, so this waits until it is done; else each would be rewritten many times.
+Freeing must keep up with deletes, so it is exempt from the node's budget for routine work. With a large backlog, on a
+full disk or on demand, a run is *hurried*: it gets a far higher rate. It still gives way to slow client requests, and
+keeps to an operator's limit.
 
 The store keeps count of what each segment holds, so a run reads only the segments that it samples or rewrites.
 
@@ -91,7 +93,7 @@ class Compactor:
         self._segments = SegmentRewriter(store, self.job, self._step)
         self._owed_bytes = int.from_bytes(store.fact(OWED_FACT) or b"")
         #: callers that wait in `free_now`
-        self._demands = 0
+        self._demand_count = 0
         #: whether the current run is freeing space, as opposed to compressing
         self._is_freeing = False
         #: whether it works at `HURRIED_BYTES_PER_S_MAX`
@@ -127,11 +129,11 @@ class Compactor:
         Returns about how many bytes were freed. Raises StoreFailed with the cause if the job fails or is paused.
         """
         before_bytes = self._freed_bytes
-        self._demands += 1
+        self._demand_count += 1
         try:
             await run_to_end(self.job)
         finally:
-            self._demands -= 1
+            self._demand_count -= 1
         return self._freed_bytes - before_bytes
 
     @property
@@ -150,8 +152,8 @@ class Compactor:
             return self._owed_bytes
         return min(self._owed_bytes, dead_bytes + self._store.dead_index_bytes())
 
-    def _owed_now(self) -> int:
-        """Return the owed bytes that this run frees, and request another run if they wait."""
+    def _owed_or_postpone(self) -> int:
+        """Return the owed bytes. While handoff is still dropping chunks, schedule a later run instead and return 0."""
         if not self._owed_bytes or not self._is_dropping():
             return self._owed_bytes
         self.job.run_soon(OWED_PAUSE_S)
@@ -167,7 +169,7 @@ class Compactor:
     async def _step(self, size_bytes: int) -> None:
         """Pause after rewriting some bytes, to keep to the rate limit."""
         if self._is_freeing:
-            self.job.note_repair()
+            self.job.note_repair()  # exempts this step from the budget for routine work
         bytes_per_s = HURRIED_BYTES_PER_S_MAX if self._is_hurried else RATE_BYTES_PER_S_MAX
         await self.job.step(self.job.pace_s(size_bytes, bytes_per_s))
 
@@ -197,24 +199,25 @@ class Compactor:
     async def _free(self) -> list[SegmentUsage]:
         """Alternate between segments and the index until what was due at first is done; return the segments left."""
         store = self._store
-        owed_bytes = self._owed_now()
+        owed_bytes = self._owed_or_postpone()
         usages = await segment_usage(store, self.job)
         owed = self._choose_owed(usages, owed_bytes)
         due = self._choose(usages, owed)
         index_bytes = store.dead_index_bytes(self._index_share())
         due_bytes = index_bytes + sum(usage.dead_bytes for usage in due)
         self.job.progress.begin("space", due_bytes)
-        first_due = {usage.number for usage in due}
+        due_at_start = {usage.number for usage in due}
         is_index_done = False
+        # {number of a segment that was tried: whether it was removed}
         removed: dict[int, bool] = {}
         while True:
-            self._is_hurried = due_bytes >= HURRY_FROM_BYTES or self._needs_room or bool(self._demands)
+            self._is_hurried = due_bytes >= HURRY_FROM_BYTES or self._needs_room or bool(self._demand_count)
             await self._reclaim_some(due, owed, removed)
             has_finished = await self._noting(self.index.compact(self._index_share(), TURN_S))
             has_failed = has_finished is None
             if has_finished or has_failed:
                 is_index_done = True
-            if is_index_done and all(usage.number in removed for usage in due if usage.number in first_due):
+            if is_index_done and all(usage.number in removed for usage in due if usage.number in due_at_start):
                 break
             usages = await segment_usage(store, self.job)
             due = [usage for usage in self._choose(usages, owed) if usage.number not in removed]
@@ -230,14 +233,17 @@ class Compactor:
 
     @property
     def _is_urgent(self) -> bool:
-        """Whether mostly live segments are rewritten. After each delete, that would multiply the writes by fifty."""
-        return bool(self._demands or self._needs_room or (self._is_thorough and self._store.reached_mark()))
+        """Whether mostly live segments are rewritten.
+
+        The soft mark alone causes that only in a thorough run. In every run, it could write fifty times what it frees.
+        """
+        return bool(self._demand_count or self._needs_room or (self._is_thorough and self._store.reached_mark()))
 
     def _index_share(self) -> float:
         """Return the dead share from which this run rewrites a slice of the index."""
         if self.job.is_requested or self._needs_room:
             return URGENT_INDEX_SHARE
-        return THOROUGH_INDEX_SHARE if self._is_thorough or self._owed_now() else DEAD_SHARE
+        return THOROUGH_INDEX_SHARE if self._is_thorough or self._owed_or_postpone() else DEAD_SHARE
 
     def _choose(self, usages: list[SegmentUsage], owed: set[int]) -> list[SegmentUsage]:
         """Return the segments with dead space to free, the emptiest first."""
@@ -245,7 +251,7 @@ class Compactor:
 
         def is_due(usage: SegmentUsage) -> bool:
             is_worth_it = self._looks_mostly_dead(usage) or (is_urgent and _dead_share(usage) >= URGENT_DEAD_SHARE)
-            return usage.number in owed or (is_worth_it and bool(self._demands or _may_close(usage)))
+            return usage.number in owed or (is_worth_it and bool(self._demand_count or _may_close(usage)))
 
         return sorted(self._unpinned(list(filter(is_due, usages))), key=_dead_share, reverse=True)
 
@@ -276,7 +282,7 @@ class Compactor:
         until_s = loop.time() + TURN_S
         for usage in due:
             if usage.is_open:
-                # Before any chunk is moved into it.
+                # All are closed first, so that no chunk is moved into a segment that is about to be rewritten.
                 await self._store.close_segment(usage.number)
         for usage in due:
             was_removed = await self._noting(self._reclaim(usage, is_owed=usage.number in owed))
@@ -305,7 +311,7 @@ class Compactor:
         for usage in promising:
             if self._store.reached_mark() == "reserve":
                 return
-            if self._demands:
+            if self._demand_count:
                 job.run_soon(SOON_S)
                 return
             if await self._noting(self._segments.compress(usage)) and loop.time() > until_s:

@@ -32,7 +32,7 @@ class SegmentRewriter:
     """Rewrites the segments of one node. Its methods raise StoreError."""
 
     def __init__(self, store: Store, job: Job, step: Callable[[int], Awaitable[None]]) -> None:
-        """step: ends a step of the job that has moved so many bytes."""
+        """step: is called with the bytes that were just moved, and pauses to keep to the job's rate limit."""
         self._store = store
         self._job = job
         self._step = step
@@ -62,7 +62,7 @@ class SegmentRewriter:
     async def _live_chunks(self, segment: int) -> LiveChunks:
         """Close a segment and return its live chunks: by its headers, or by the whole index if those are damaged."""
         await self._step(0)
-        # Like any write, this reopens an index that has failed. Later, that would void the list.
+        # Like any write, this reopens an index that has failed. A reopening after the listing would invalidate it.
         await self._store.close_segment(segment)
         await count_chunks(self._store, self._job)
         if (live := await self._store.live_chunks(segment)) is not None:

@@ -1,14 +1,19 @@
-"""How do stored chunks change between whole copies and fragments?
+"""Conversion: turns whole copies of chunks into erasure-coded fragments, or back when the code is turned off.
 
-Problem: old data, and what was written while a holder was down, must take the form that the ring asks for: while
-clients use it, on disks without room for both forms, and never with less redundancy than either gives.
+Problem: old chunks, and those written while a node was down, may be in the wrong one of these two *forms*. They must be
+converted while clients use them, on disks without room for both forms, and without ever losing redundancy.
 
-Rule: nothing is replaced. Each node adds the other form of what it stores. Every place of that form then reads its
-piece (`repair.verification`), and gets a good one if that is damaged or wrong. Only then, and after all have confirmed
-each reference, does the node drop its own piece (`piece`). The confirmation alone has a time limit, so slow links and
-disks delay the conversion but do not stop it. The same step serves both directions. Nodes work segment by segment, so
-that compaction frees space as they go (`backlog`, `job`). What is left follows from the index, so the work resumes by
-itself. When the code is off and no member has a fragment, the ring gives up its holders (`job`).
+Rule: a *piece* (a copy or a fragment) is never converted in place. In either direction, its node does this (`piece`):
+
+1. It sends the new form to the nodes that should store it.
+2. Those nodes read their pieces back (`repair.verification`), and any damaged or wrong piece is sent again.
+3. They confirm each reference, which ties a piece to an upload. Only this step has a time limit, so slow links and
+   disks delay the conversion but do not stop it.
+4. It drops its own piece.
+
+Nodes work segment by segment, so that compaction frees space as they go (`backlog`, `job`). The index shows what is
+left, so the work resumes after a restart. When the code is off and no member has a fragment, the ring stops assigning
+nodes to fragments (`job`).
 
 Alternatives: turning the code off by a ring change that decodes everything would need room for both forms, and keep a
 failed disk from being replaced for days.

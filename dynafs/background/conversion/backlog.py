@@ -5,6 +5,10 @@ worth coding; with coding off, it has all fragments.
 
 Pieces are listed segment by segment, so that compaction can free each segment file soon. In the order of ids, no
 segment would be half dead before half of all data was stored in both forms.
+
+A copy stays whole if compression saves more than coding would, which may show only when it is read. So that later runs
+do not read it again, each segment has a stored offset up to which it is *examined*. That offset does not advance while
+the segment is *unsettled*: while it has pieces that this run could not deal with.
 """
 
 from collections.abc import AsyncIterator, Callable
@@ -34,7 +38,7 @@ class Backlog:
         self._view = view
         #: {segment: its size at the start}. Copies that arrive later are left to the next run.
         self._sizes = store.segment_sizes()
-        self._examined = self._stored_marks() if store.is_compressing and not job.is_requested else {}
+        self._examined = self._stored_offsets() if store.is_compressing and not job.is_requested else {}
         #: segments with pieces that this run has left to the next
         self._unsettled: set[int] = set()
         self._order = DiskOrder(job, store)
@@ -45,16 +49,17 @@ class Backlog:
         """Free the list."""
         self._order.close()
 
-    def _stored_marks(self) -> dict[int, int]:
+    def _stored_offsets(self) -> dict[int, int]:
         """Return the offsets of `EXAMINED_FACT` for the segments that still exist."""
         try:
-            marks = msgspec.msgpack.decode(self._store.fact(EXAMINED_FACT) or b"", type=dict[int, int])
+            examined_offsets = msgspec.msgpack.decode(self._store.fact(EXAMINED_FACT) or b"", type=dict[int, int])
         except msgspec.DecodeError:
             return {}
-        return {segment: offset for segment, offset in marks.items() if segment in self._sizes}
+        return {segment: offset for segment, offset in examined_offsets.items() if segment in self._sizes}
 
     async def by_segment(self, is_up: Callable[[str], bool]) -> AsyncIterator[list[StoredChunk]]:
         """Yield the pieces of one segment after another, some in parts. Raises StoreError."""
+        # This sorts the due pieces by their place on the disk. It yields only those that the list had no room for.
         async for left_out in self._order.collect(self._is_due):
             self._unsettled.update(piece.segment for piece in left_out)
             self._job.note(StoreFull("the disk has no space for the whole list of chunks to convert"))

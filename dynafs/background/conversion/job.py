@@ -4,6 +4,8 @@ A chunk is stored in one of two *forms*: as whole copies on its owners, or as a 
 A *piece* is one copy or fragment. The job takes the pieces in the wrong form segment by segment (`backlog`), converts
 several at a time (`piece`), and has compaction free their space. Once the code is off and no member has a fragment, it
 proposes a ring without holders.
+
+The conversion of one piece is a `Move`. A `Window` runs moves concurrently, and limits how much is in flight.
 """
 
 import asyncio
@@ -84,11 +86,12 @@ class Conversion:
     def wake(self) -> None:
         """Run soon: the ring or the peers that are up have changed."""
         state = self._cluster.view.state
-        self._active_s = self._cluster.loop.time()
+        self._woken_s = self._cluster.loop.time()
         if state.newest.code != self._code:
             self.left_bytes = None
         if state.has_used_code:
-            # One after the other: with a short backlog, all owners of a chunk would send its fragments at once.
+            # Each node starts after a different delay. Otherwise, with a short backlog, all owners of a chunk would
+            # send its fragments at once.
             nodes = self._cluster.view.nodes
             me = self._cluster.me
             turn = nodes.index(me) / len(nodes) if me in nodes else 0.0
@@ -117,7 +120,7 @@ class Conversion:
         loop = self._cluster.loop
         by_duration_s = min(IDLE_FACTOR * (loop.time() - began_s), IDLE_S_MAX)
         longest_s = max(by_duration_s, self._settings.handoff_interval_s)
-        backoff_s = max(loop.time() - self._active_s, self._settings.anti_entropy_after_return_s)
+        backoff_s = max(loop.time() - self._woken_s, self._settings.anti_entropy_after_return_s)
         return min(longest_s, backoff_s)
 
     async def _convert_all(self, job: Job, view: RingView) -> None:
@@ -136,7 +139,7 @@ class Conversion:
         async for pieces in backlog.by_segment(self._cluster.is_up):
             bytes_by_outcome = Counter[Outcome]()
             moves = self._moves(view, pieces, backlog, bytes_by_outcome)
-            # The first one shows whether the conversion has to wait, and would read the others in vain.
+            # One piece is tried alone first. If it fails or stays pending, reading the others ahead would be a waste.
             await self._window.run(job, islice(moves, 1))
             if bytes_by_outcome.total() > bytes_by_outcome[Outcome.PENDING]:
                 await self._read_ahead(job, pieces)
@@ -184,7 +187,8 @@ class Conversion:
 
         bytes_by_outcome: each conversion that ends without an error adds the stored size of its piece here.
         """
-        # The first fragment of a stripe takes the others along. Side by side, each would have all copies read.
+        # Converting one fragment also drops this node's other fragments of the stripe. Without the lock, each of them
+        # would have the same whole copies verified again.
         stripe_locks = WeakValueDictionary[bytes, asyncio.Lock]()
 
         async def convert(piece: StoredChunk) -> int:
@@ -200,19 +204,20 @@ class Conversion:
                 backlog.size_bytes -= piece.size_bytes
             return piece.size_bytes
 
-        for piece in sorted(pieces, key=partial(self._turn, view)):
+        for piece in sorted(pieces, key=partial(self._sort_key, view)):
             if self._cluster.view is not view:
                 return
             self._show(view, backlog)
             chunk_bytes = piece.size_bytes * (1 if view.is_coding else DATA_SLOTS)
-            yield Move(partial(convert, piece), piece.size_bytes, 2 * chunk_bytes)
+            yield Move(work=partial(convert, piece), size_bytes=piece.size_bytes, memory_bytes=2 * chunk_bytes)
 
-    def _turn(self, view: RingView, piece: StoredChunk) -> int:
+    def _sort_key(self, view: RingView, piece: StoredChunk) -> int:
         """Return a sort key that differs between the nodes with pieces of a chunk.
 
         Their segments are in about the same order, so they would otherwise all send the same bytes at the same time.
         """
         if view.is_coding:
+            # This is the node's rank among the owners, or the rank after them if it is no owner.
             return (*view.owners(piece.chunk_id), self._cluster.me).index(self._cluster.me)
         return (slot_of(piece.chunk_id) + stripe_of(piece.chunk_id)[-1]) % SLOTS
 

@@ -115,13 +115,16 @@ class BucketPass:
         self._own = own
         self._pace = pace
         self._bucket = bucket
+        #: all rules of the bucket, with the dates on which they were set
         self._dated = rules
+        #: the rules whose wait is over at `_now_ms`; `_read_clock` updates both
         self._rules = NO_RULES
         self._now_ms = 0
         self._quorum = services.policy
-        # No client waits for the first wave, and nothing is known of the links yet.
+        # The first wave is as small as possible: the speed of the network is not known yet, and no client is waiting.
         self._waves = Waves(services.committer.bulk, width=1)
         self._deleted = Counter[str]()
+        #: how often the job had been resumed when the listing began. A higher count shows a pause since then.
         self._resumptions = pace.job.resumptions
 
     async def run(self, start: Bookmark) -> AsyncGenerator[Bookmark, None]:
@@ -168,7 +171,8 @@ class BucketPass:
         waves = self._waves
         pages_waited = 0
         is_purge = kind == "versions"
-        # A version is due by the newer ones in its listing, which no delete checks, and a user may remove those.
+        # Deletes may wait for later pages to fill their wave, but those of versions do not. Under "keep 3 versions",
+        # the fourth is no longer due once a user removes a newer one, and its delete would not notice that.
         pages_max = 1 if is_purge else WAITING_PAGES_MAX
         async for items, path in pages:
             due = await self._due_of(items)
@@ -267,13 +271,18 @@ class BucketPass:
                 yield [self._upload(name) for name, _ in page.files], page.after
 
     def _upload(self, entry: FileName) -> _Item:
+        # The entry's path holds the bucket, the file's path and the upload id, separated by NUL.
         upload = OpenUpload(*entry.path.split("\0")[1:])
         due = partial(Lifecycle.upload_due, path=upload.path, began_ms=self._services.counted_ms(upload.began_unix_ms))
         expired = Expired(EXPIRE_UPLOAD, FileName(self._bucket, upload.path), upload.upload_id)
         return _Item(entry, due, lambda _: self._services.uploads.abort(upload.upload_id), expired, UPLOAD_WEIGHT)
 
     async def _versions(self, after: str) -> _Pages:
-        """Yield the noncurrent versions and lone delete markers in the ranges of names that fall to this node."""
+        """Yield the noncurrent versions and lone delete markers in the ranges of names that fall to this node.
+
+        Some of this node's own files each start such a range (see `versions`). The yielded path advances, with an
+        empty page, only after all ranges that start in one page of those files have been listed.
+        """
         buckets = self._services.buckets
         bucket = self._bucket
         if not self._rules.history_prefixes() or not (await buckets.versioning(bucket)).is_versioned:

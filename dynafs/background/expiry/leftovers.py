@@ -71,6 +71,7 @@ class LeftoverKeeper:
         """Go through the internal buckets, from where the last run was interrupted."""
         if self._pauses.defers(job):
             return
+        # Ask the peers when clocks were behind, or records from those times would seem older than they are.
         await self._clocks.learn_early_dates()
         start = Bookmark.of(job)
         try:
@@ -106,6 +107,8 @@ class LeftoverKeeper:
 
     def _written_ms(self, name: FileName, version: Version) -> int:
         """Return the time from which a record's lifetime counts. No part goes before its upload has expired."""
+        # `counted_ms` moves a date forward if it comes from a clock that was behind. The start of an upload may thus
+        # count as later than the write of one of its parts.
         counted_ms = self._clocks.last_run.counted_ms
         written_ms = version.stamp.wall_ms
         began_ms = began_ms_of(name.path.rpartition("\0")[2]) if name.bucket == UPLOADS_BUCKET else written_ms
@@ -115,6 +118,7 @@ class LeftoverKeeper:
         """Judge records again at a quorum, since this node may have missed a later write, and delete them."""
         if not keys:
             return
+        # The versions that the quorum has shown are remembered for the audit log.
         judged: dict[bytes, Version] = {}
 
         def chooses(key: bytes, version: Version) -> bool:

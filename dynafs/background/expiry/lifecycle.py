@@ -14,6 +14,10 @@ Tags of a versioned file change in place, so the delete also requires the tags t
 A run takes the buckets in their order (`bucket_pass`). One whose rules have just changed comes first, also in the
 middle of another one, since its rules may be the cure for a full disk.
 
+Two delays guard against mistakes. A rule that deletes more than before *waits* before it takes effect (`waits`), and
+the job is *held* for some minutes after the node starts (`pauses`). Both are skipped if an operator *requests* a run,
+or if a user *orders* the rules of one bucket to be applied now.
+
 Alternatives: listing a bucket at a quorum finds the same files, but each node would ask all others for all rows.
 
 Tested in the simulator: clients replace files while all nodes apply a rule to them.
@@ -91,7 +95,7 @@ class LifecycleKeeper:
         Raises RequestInvalid for rules that contradict each other, NotSupported for those that would delete files of an
         available bucket, NotSafe, and what `BucketSettings.change` raises.
 
-        keeps_filtered: see `Lifecycle.keeping_filtered`.
+        keeps_filtered: whether stored rules that filter by tag or size stay, for a client that cannot see them.
         """
         rules.check_for(await self._buckets.find(bucket))
         stored = stored_setting(SETTING, rules.stored)
@@ -116,6 +120,7 @@ class LifecycleKeeper:
         has_just_started = self._pauses.defers(job)
         try:
             if job.is_requested:
+                # Only waits of at least this age end: the operator cannot have meant rules that were set later.
                 await self.waits.end_all(1000 * (job.requested_ago_s - PROMPT_S))
             done_buckets = await self._apply_changed(start, only_ordered=has_just_started)
             if has_just_started:
@@ -136,11 +141,13 @@ class LifecycleKeeper:
         """Yield each bucket that has rules, with those rules and the dates on which they were set."""
         async for page in self.waits.ruled_buckets():
             if page:
+                # Ask the peers when clocks were behind, or files from those times would seem older than they are.
                 await self._clocks.learn_early_dates()
             for bucket, record in page:
                 rules = self._settings.rule_dates.of(record)
                 if rules != DatedRules.of(record.metadata):
-                    # Until then, each write of the record by an older node starts the wait again.
+                    # An older node has stored rules without dates, so they count from the last write of the record.
+                    # Until the dates are stored, each such write starts the wait again.
                     with suppress(DynafsError):
                         await self.waits.store_dates(bucket)
                 yield bucket, rules

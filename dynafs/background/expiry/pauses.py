@@ -51,7 +51,7 @@ class Pauses:
         self._stored = dict(self._orders)
         self._storing = asyncio.Lock()
         self.started_s = clock.monotonic_s()
-        self._checked_s = -math.inf
+        self._last_check_s = -math.inf
         self.tasks = BoundedTasks("sharing of pauses", 8)
 
     def register(self, dispatcher: Dispatcher) -> None:
@@ -83,22 +83,25 @@ class Pauses:
     async def order(self, name: str, *, is_paused: bool) -> None:
         """Pause or resume a job on all nodes. Raises StoreError, and WriteQuorumLost if a majority may not know."""
         cluster = self._cluster
+        # The first exchange finds the highest number so far, and the second spreads the new order.
         await self._share()
         number = max(self._orders.get(name, _NO_ORDER).number + 1, self._clock.wall_ms())
         self._learn({name: PauseOrder(number, is_paused)})
         reached, silent = await self._share()
         older = filter(cluster.is_up, cluster.lacking(SharePauses, unknown="new"))
+        # Nodes of an older release know no orders, so their jobs are paused or resumed directly.
         await cluster.ask_all(older, ControlJob(name, "pause" if is_paused else "resume"))
+        # Half of the members are enough, since `check` asks more than half.
         if is_paused and len(reached) < len(silent):
             raise WriteQuorumLost(math.ceil((len(reached) + len(silent)) / 2), reached, silent, "unknown")
 
     async def check(self) -> None:
         """Learn of orders that this node has missed. Raises ReadQuorumLost without a majority."""
-        if self._clock.monotonic_s() - self._checked_s > CHECKED_S:
+        if self._clock.monotonic_s() - self._last_check_s > CHECKED_S:
             reached, silent = await self._share()
             if len(reached) <= len(silent):
                 raise ReadQuorumLost((len(reached) + len(silent)) // 2 + 1, reached, silent)
-            self._checked_s = self._clock.monotonic_s()
+            self._last_check_s = self._clock.monotonic_s()
 
     def on_peer_up(self) -> None:
         """Compare orders soon, if there ever was one."""

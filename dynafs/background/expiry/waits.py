@@ -52,6 +52,7 @@ class RuleWaits:
         """Yield the buckets that have rules or their dates, with their records, in pages. Raises ReadQuorumLost."""
         after: bytes | None = b""
         while after is not None:
+            # The records of buckets are the files of the bucket with the empty name.
             page = await self._lister.page("", "", "", after, PAGE_BUCKETS, self._services.policy)
             yield [
                 (name, record)
@@ -66,15 +67,15 @@ class RuleWaits:
 
     def _described(self, dated: DatedRules, now_ms: int) -> RuleWait:
         """Return the API's description of the clauses that still wait at a time."""
-        lasts = self._dates.lasts_at(now_ms)
-        waiting = dated.waiting(lasts)
+        is_still_waiting = self._dates.lasts_at(now_ms)
+        waiting = dated.waiting(is_still_waiting)
         return RuleWait(
-            list(dict.fromkeys(dated_clause.clause.id for dated_clause in waiting)),
-            max((self._dates.end_ms(dated_clause.since_ms) for dated_clause in waiting), default=None),
-            dated.without_waits(lasts),
-            dated.waits_for_suspension(lasts),
-            self._job.status.is_paused,
-            self._changes.older_nodes,
+            rule_ids=list(dict.fromkeys(dated_clause.clause.id for dated_clause in waiting)),
+            until_unix_ms=max((self._dates.end_ms(dated_clause.since_ms) for dated_clause in waiting), default=None),
+            earlier=dated.without_waits(is_still_waiting),
+            is_for_suspension=dated.waits_for_suspension(is_still_waiting),
+            is_paused=self._job.status.is_paused,
+            older_nodes=self._changes.older_nodes,
         )
 
     async def preview(self, bucket: str, change: RuleProposal, *, may_list: bool = True) -> RulePreview:
@@ -89,6 +90,7 @@ class RuleWaits:
             rules = with_keep_days(rules, change.keep_days)
         rules.check_for(await self._services.buckets.find(bucket))
         keeps_versions = versioning_of(settings).is_enabled if change.status is UNSET else change.status == "enabled"
+        # These are the proposed rules, with the dates that they would get if they were stored now.
         after = await self._dates.followed(before, DatedRules.undated(rules, keeps_versions=keeps_versions))
         now_ms = await self._clocks.steady_ms()
         wait = self._described(after, now_ms)
@@ -104,11 +106,11 @@ class RuleWaits:
 
         One that waits is counted even if it narrows another, since that one may have been a mistake too.
         """
-        lasts = self._dates.lasts_at(now_ms)
+        is_still_waiting = self._dates.lasts_at(now_ms)
         for new in after.current:
             if not deletes(new.clause) or new in before.current:
                 continue
-            if new.waits(lasts) or not any(old.includes(new) for old in before.current):
+            if new.waits(is_still_waiting) or not any(old.includes(new) for old in before.current):
                 return True
         return False
 

@@ -1,19 +1,25 @@
 """The backstop: only a recorded delete frees a chunk quickly, and missing records alone never empty a disk.
 
-A *reference* ties a chunk to an upload, and a delete *releases* it. One that was never released, but whose version
-cannot be found, stays in the collector's queue with a *mark*: what the scan of all manifests has found, and when. A
-*review* checks the marked references again. Orphans are *held* while any member gives a reason to keep them all.
+A *reference* ties a chunk to an upload, and a delete *releases* it. This module handles the references that were never
+released, although the collector finds no version of their upload. Their chunks are *orphans*, unless another upload
+uses them. The collector calls it in this order:
+
+1. `mark` stores what a scan of all manifests has found, and when, in the reference's entry in the collector's queue.
+2. `judge` counts the orphans, and asks all members whether there is a reason to keep them all. They are then *held*.
+3. `may_drop` says whether a marked reference may go.
+
+Until then the collector skips a marked reference, except in a *review*, which looks for records that have returned.
 
 Problem: the scan proves that no record lists a chunk, but the records may be what is missing. If all nodes start once
 without their indexes, they agree that nothing is in use.
 
-Rule: a chunk whose reference expires without a release is an orphan (`orphans`). It waits a week of running time,
+Rule: an orphan waits for a week of the node's running time (which `Grace` counts across restarts),
 whatever the settings, and is then checked and scanned for again. No orphan goes while a member has lost records that
 no peer could give back (`record_gap`), or has more orphans than ordinary events explain. The status then fails until
 the records return, or until an operator frees the orphans of a preview.
 
-Alternatives: a share of the disk alone would miss a lost log in a large store, and would take an interrupted upload
-into a small one for a disaster. Known losses alone would miss those that no node notices.
+Alternatives: judging only by the orphans' share of the disk would miss a small loss in a large store, and would take an
+interrupted upload into a small store for a disaster. Judging only by known losses would miss the unnoticed ones.
 
 Tested by the scenarios in `sim.scenarios.orphans`, and with real nodes in `tests/recovery/test_orphans.py`.
 """
@@ -57,7 +63,7 @@ class Backstop:
         self._started_ms = clock.wall_ms()
         self.gap = RecordGap(cluster, store, disk, grace)
         stored = store.fact(TALLY_FACT) or b"{}"
-        #: as of the last count. It is stored, so that a restart does not clear the status.
+        #: the result of the last count of orphans. It is stored, so that a restart does not clear the status.
         self.tally = decode_stored("count of orphans", partial(msgspec.json.decode, type=Tally), stored)
         #: whether the queue may have references that have yet to be marked
         self.has_unchecked = True
@@ -92,7 +98,7 @@ class Backstop:
     def begin_run(self, *, has_turn: bool) -> None:
         """Note that the collector begins to read its queue.
 
-        has_turn: whether this run may scan. If not, a pending review stays pending, and makes it ask for a turn.
+        has_turn: whether this run may scan. If not, a pending review stays pending until a run may.
         """
         self._is_reviewing = self._needs_review
         if has_turn:
@@ -153,6 +159,7 @@ class Backstop:
         for key in keys:
             for node in self._cluster.owners(file_hash(key)):
                 if node not in self._cluster.view.out:
+                    # An empty digest means "no record", so a key differs exactly if the node has one.
                     rows_by_owner.setdefault(node, []).append((key, b""))
         recorded: set[bytes] = set()
         for node, rows in rows_by_owner.items():
@@ -215,7 +222,8 @@ class Backstop:
         if not self._cluster.is_member:
             # Its data was copied to the members or set aside (`repair.rescue`), and no status would show its alarm.
             return False
-        # New data lowers the orphans' share, and the member with the gap may leave. Neither brings a record back.
+        # An alarm lasts while at least half of the orphans' bytes remain. Otherwise it would end when new data lowers
+        # their share, or when the member that lost records leaves, although neither brings a record back.
         if self.tally.is_alarming and 2 * count.tally.size_bytes >= self.tally.size_bytes:
             return True
         if any(report.gap is Gap.LASTING for report in reports.values()):
@@ -253,6 +261,8 @@ def _kind_without_record(reference: Reference, reaped_ms: int) -> Kind:
     reaped_ms: the time of the newest tombstone that any member has removed.
     """
     if reference.is_released:
+        # No delete has released it, so this node has: on a guess, or when it found the chunk in a segment.
         return Kind.FOUND
-    # After a long absence, the tombstones of the missed deletes are reaped before their chunks are looked at.
+    # A deleted version leaves a tombstone, but that may have been removed while this node was away. So a version has
+    # only vanished if it was seen (`was_listed`) later than the time of every removed tombstone.
     return Kind.VANISHED if reference.was_listed and reference.since_ms > reaped_ms else Kind.EXPLAINED

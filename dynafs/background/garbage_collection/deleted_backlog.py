@@ -15,7 +15,7 @@ class DeletedBacklog:
     """What reports say about deleted data. Nothing here waits for the disk."""
 
     def __init__(self, cluster: Cluster, store: Store, grace: Grace, job: Job, interval_s: float) -> None:
-        """job, interval_s: of the collector."""
+        """Report on the collector's `job`, which runs every `interval_s` seconds."""
         self._cluster = cluster
         self._store = store
         self._grace = grace
@@ -23,7 +23,7 @@ class DeletedBacklog:
         self._interval_s = interval_s
         #: whether references may have been released since the collector last began to read its queue
         self.has_unchecked = True
-        #: set by `reclaim`, which is built on collection
+        #: answers `is_reclaiming`. The package `reclaim` sets it, because that package imports this one.
         self.reclaims: Callable[[], bool] = lambda: False
         #: called after a release, and after each run of the collector
         self.on_changed: Callable[[], None] = lambda: None
@@ -49,6 +49,8 @@ class DeletedBacklog:
         if self.awaited or self._job.status.is_paused:
             return None
         limits = self._cluster.limits
+        # The data waits in turn for its first check if that is yet to come, for the grace, for the next run of the
+        # collector, for the scan that this run announces to the peers, and for the start of compaction.
         grace_s = limits.collect_soon_s + limits.grace_s if self.has_unchecked else self._grace.left_s
         notice_s = limits.scan_notice_s if self._cluster.others else 0.0
         return grace_s + min(self._interval_s, limits.grace_s) + notice_s + limits.collect_soon_s

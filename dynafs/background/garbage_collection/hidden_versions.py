@@ -1,8 +1,9 @@
 """Protects the chunks of versions that only an absent member may know of.
 
 Garbage collection does not ask a member that is *out*, which the cluster has stopped waiting for. In most buckets that
-is safe, since a write needs more owners than can be out. But one owner may be enough for a bucket's writes, or any one
-node. Such a *hidden* version can return with its member, so the references to its chunks must stay.
+is safe, since a write needs more owners than can be out. But a bucket may have a smaller write quorum, such as W = 1,
+or be *available*, so that nodes other than the owners count too. The only record of a version may then be on the absent
+member. Such a *hidden* version can return with that member, so the references to its chunks must stay.
 """
 
 from collections.abc import Collection, Sequence
@@ -55,7 +56,8 @@ class HiddenVersions:
         if not quorum.may_hide_writes(self._buckets.own_quorum, self._cluster.view.n):
             await self._repair({reference.key for reference in references})
             return []
-        # An owner has seen the version replaced. In a strong bucket, it may have moved to a row instead.
+        # In an available bucket, a release means that an owner has seen the version replaced, so the reference may go.
+        # In other buckets it may live on as an old version, in a separate record that only the absent member has.
         return [reference for reference in references if not (reference.is_released and quorum.is_available)]
 
     async def _repair(self, keys: set[bytes]) -> None:

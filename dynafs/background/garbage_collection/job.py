@@ -10,18 +10,20 @@ Rule: references nominate a chunk for removal, and records decide. The last refe
 after a scan of all members found no version that lists the chunk (`manifest_scan`). So a missing reference never loses
 a stored file, however the copy arrived.
 
-A reference is checked when it was released, or when it was not confirmed for `reference_age_s` (the walk confirms the
-references of living versions). The check asks every node that may hold the file's record, all N owners and all
-fallbacks, whether a version of this upload exists; while one of them does not answer, the reference stays. If none has
-such a version, the check is repeated after `collection_grace_s` of running time (`grace`), and the reference has
-then expired unless it was confirmed in the meantime. A reference that was not released may be one of an upload in
-flight, so its grace also outlasts the lease of any entry node (`contents.lease`), whatever the settings. An expired
-reference thus always belongs to an upload that can no longer commit. Unless a delete has released it, the
-`backstop` decides when it goes.
+A run reads only a queue on disk, so the work follows what was deleted. A reference goes through these steps:
 
-The work follows what was deleted. A run reads only the queue on disk, which releases fill, and now and then the sweep
-(`reference_sweep`). The time of a first check is a note in the queue, so any number of references can wait for their
-second one. A reclaim makes the same checks and the same scan, with a clearance in place of the grace.
+1. It is queued by a release, or by the sweep (`reference_sweep`) if nothing has confirmed it for `reference_age_s`.
+   The periodic walk over all records confirms the references of living versions.
+2. A *check* asks all owners and fallbacks of the file's record whether a version of this upload exists. While one of
+   them does not answer, the reference stays. If none has a version, the time is noted in the queue entry.
+3. After a *grace* of `collection_grace_s`, a second such check lets the reference *expire*, unless it was confirmed
+   meanwhile. An unreleased reference may belong to an upload in flight, so its grace also outlasts any upload's lease
+   (`contents.lease`). The upload of an expired reference can thus no longer commit.
+4. If a delete has released it (`Reference.has_ended`), it is removed: after the scan, if it is the chunk's last one.
+   Otherwise lost records may be the cause, so the `backstop` *marks* it in the queue and decides when it goes.
+
+Nodes scan together, so steps 3 and 4 wait until `scan_schedule` gives the collector a *turn*. A reclaim, which frees
+space at once, replaces the grace by a *clearance*: all members confirm that their transfers in flight have ended.
 
 Alternatives: reference counts across nodes cannot be kept exact while nodes fail. Trusting the coordinator of an
 overwrite would remove chunks that a stale owner may still return.
@@ -96,7 +98,7 @@ class GarbageCollector:
         interval_s = settings.collection_interval_s
         within_s = min(WITHIN_INTERVALS * interval_s, settings.reference_age_s)
         self.job = jobs.add("collection", self._run, interval_s, within_s=within_s, frees_space=True)
-        # As after a release, the graces of what the sweep finds must begin soon to end in time for the same scan.
+        # The first run sweeps. It starts as promptly as one after a release, so that the graces end for the same scan.
         self.job.run_soon(self._limits.collect_soon_s)
         self._uploads = UploadLookup(cluster, self.job)
         self._scan = ManifestScan(cluster, store, reader, self.job)
@@ -104,8 +106,9 @@ class GarbageCollector:
         self.grace = Grace(store, clock, cluster.limits)
         self.backstop = Backstop(cluster, store, disk, clock, self.grace, settings.reference_age_s)
         self.backlog = DeletedBacklog(cluster, store, self.grace, self.job, interval_s)
-        #: for the next run, if a reclaim has asked for it
-        self._is_ordered = False
+        #: whether a reclaim waits in `run_at_once`
+        self._is_for_reclaim = False
+        #: the clearance that this reclaim has brought for the next run
         self._clearance: Clearance | None = None
 
     def on_released(self) -> None:
@@ -119,19 +122,19 @@ class GarbageCollector:
 
         Only one caller may wait here at a time. Raises StoreFailed with the cause if some of the work was left out.
         """
-        self._is_ordered = True
+        self._is_for_reclaim = True
         self._clearance = clearance
         self._schedule.end_wait()
         try:
             await run_to_end(self.job)
         finally:
-            self._is_ordered = False
+            self._is_for_reclaim = False
             self._clearance = None
 
     async def _run(self, job: Job) -> None:
         self.grace.clearance = self._clearance
         try:
-            await self._collect(job, is_thorough=job.is_requested and not self._is_ordered)
+            await self._collect(job, is_thorough=job.is_requested and not self._is_for_reclaim)
         finally:
             self.grace.clearance = None
             self.backlog.on_changed()
@@ -150,6 +153,7 @@ class GarbageCollector:
                 job.note(error)
         # A second check frees nothing without a scan, so both wait for their turn.
         has_turn = self._schedule.take_turn() or is_thorough or self.grace.clearance is not None
+        # This becomes False if a scan fails, since further second checks would be in vain.
         may_expire = has_turn
         self.backlog.has_unchecked = False
         self.backstop.begin_run(has_turn=has_turn)
@@ -182,7 +186,7 @@ class GarbageCollector:
             await self._schedule.ask_for_turn()
         if job.status.mended > dropped_before:
             self._jobs.run_soon("compaction", self._limits.collect_soon_s)
-        if end:
+        if end:  # the queue was not empty
             job.run_soon(self._limits.grace_s)
 
     def _awaits_second_check(self, due: dict[Reference, float | None]) -> bool:
@@ -211,7 +215,8 @@ class GarbageCollector:
     async def _triage(self, page: Sequence[QueueEntry]) -> dict[Reference, float | None]:
         """Return {reference that is due for a check: the time of its first check, if it has had one}.
 
-        Of the other references, the misplaced ones get hints, and the rest leave the queue.
+        Of the other references, the misplaced ones get hints, by which handoff sends their chunks to the owners. The
+        rest leave the queue.
         """
         due: dict[Reference, float | None] = {}
         misplaced: list[Reference] = []
@@ -227,6 +232,7 @@ class GarbageCollector:
             elif reference is not None and self._cluster.me not in self._cluster.owners(reference.chunk_id):
                 misplaced.append(reference)
             else:
+                # Storing an entry without a note removes it from the queue.
                 done.append(entry._replace(note=None))
         if done:
             await self._gather([self._store.update_queue(done)])
@@ -266,6 +272,7 @@ class GarbageCollector:
                 notes[reference] = self.grace.begin(reference)
             else:
                 expired.append(reference)
+        # An empty note cancels the grace of a reference that has turned out to be in use.
         notes |= {reference: b"" for reference in in_use if due[reference] is not None}
         if notes:
             entries = [
@@ -329,6 +336,7 @@ class GarbageCollector:
         """
         if not self.job.is_requested:
             await self._schedule.wait_to_ask()
+        # A former member may have records of its own, which the scan would not read.
         if not await self._rescue.may_collect():
             return False
         began_s = self._clock.monotonic_s()
@@ -452,7 +460,7 @@ class GarbageCollector:
         view = self._cluster.view
         if upload not in known.in_rows:
             return set(owners) - view.out <= set(holders)
-        # A row has as many owners as its head, but other ones.
+        # An old version has a record of its own (a row), with other owners than the file but equally many.
         return len(holders) >= max(len(owners) - len(view.out.difference(view.ring.vacated)), 1)
 
     async def _keep(self, reference: Reference) -> None:

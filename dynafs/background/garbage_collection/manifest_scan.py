@@ -1,28 +1,27 @@
 """The manifest scan: proves that chunks are unused, from the records of all nodes.
 
-A *manifest* is a version's list of chunk ids, and a *use* is a part of that list. A *reference* is stored beside a
-chunk, and names an upload that uses it. The *candidates* are the chunks that the collector wants to remove. Each member
-has a *handoff token*, which changes when it restarts or hands a record to another node.
+A *manifest* is a version's list of chunk ids, and a `Use` is a part of that list. A *reference* is stored beside a
+chunk, and names an upload that uses it. The *candidates* are the chunks that this node's collector wants to remove.
 
-Problem: a copy of a chunk may lack references. Read repair and handoff bring only one, a transfer can be interrupted, a
-rebuilt index has one per chunk, a disk may be rolled back, and an owner may have been down while an upload reused the
-chunk. After a few such events no owner has the reference of a live file.
+Problem: a chunk without references may still be in use. For example, two files share a chunk, and a read repair copies
+it with the reference of only one file. Handoffs, interrupted transfers, rebuilt indexes, rolled-back disks and downtime
+lose references too. After a few such events, no owner has the reference of a live file.
 
-Rule: the collector removes a chunk only after all members have read all their records, and no manifest lists the chunk.
-Every such read happens after the collector has chosen its candidates, also if it serves other collectors too
-(`shared_pass`). A version that is committed behind the scan has just stored references at W owners, which keep their
-copies. The collector asks for the partitions of its candidates, whether it owns them or not.
+Rule: after choosing its candidates, the collector has all members read all their records (`shared_pass`). It removes
+only the chunks that no manifest lists. Along the way, the scan restores references that this node lacks. The proof
+itself needs no writes, so a crash, a rollback or a downgrade leaves no wrong state behind.
 
-A record that is handed off could slip past the scan, so a handoff or a restart invalidates it. The scan needs no writes
-and keeps nothing on disk that a crash, a rollback or a downgrade could make wrong.
+A version could escape the scan in four ways:
 
-A version may move from its head on one node to its row on another during the scan. The row is written first, and stays
-even if the version becomes current again. So the scan reads the heads of all members before it reads any rows.
-
-A member that is out is not read. Every acknowledged version is also on another one, except in buckets that the
-collector leaves alone meanwhile, and its return withdraws the others if their chunks are gone (`return_review`).
-
-The scan restores the missing references of the chunks in question. The first one after a start does so for all chunks.
+- It is committed after the scan has passed its key. Its upload has then just stored references at a write quorum of
+  owners, which therefore keep their copies.
+- Its record is handed to a node that was read already. Each member has a *handoff token*, which changes when it hands
+  off a record or restarts. A changed token fails the scan.
+- It is replaced in a versioned bucket, and so moves from the file's main record (the *head*) to a record of its own
+  (a *row*), maybe on another node. The row is written first, and stays even if the version becomes current again. So
+  the scan reads the heads of all members before it reads any rows.
+- It is on a member that is marked out, and therefore not read. An acknowledged version is also on another member, or
+  `hidden_versions` protects it. When the member returns, `return_review` withdraws versions whose chunks are gone.
 """
 
 import asyncio
@@ -55,8 +54,9 @@ from dynafs.wire.messages.scans import END_KEY, Cursor, ScanUses, Use, checked_u
 PAGE_REFERENCES = 512
 #: Chunk ids or uses examined before client requests get their turn.
 IDS_PER_TURN = 256
-#: Ranges of keys, each of which is read on all members before the next. Rows sort last.
+#: The range of keys to read if no bucket was ever versioned.
 ALL_KEYS = b"", END_KEY
+#: Otherwise there are two ranges: the heads, and then the rows, whose keys sort last.
 PASSES = (b"", ROWS_PREFIX.encode()), (ROWS_PREFIX.encode(), END_KEY)
 
 
@@ -68,20 +68,29 @@ class ManifestScan:
         self._store = store
         self._reader = reader
         self._job = job
-        self._is_first = True
+        #: true until this process has completed a scan
+        self._is_first_scan = True
         #: scans that have begun since the last complete one
         self._attempts = 0
 
     async def note_uses(self, candidates: Candidates) -> None:
-        """Note the candidates that a version on any member lists. Raises DynafsError if the scan is incomplete."""
+        """Scan all members, and flag in `candidates` each chunk that some version lists.
+
+        The scan also restores the local references that those chunks lack. The first scan after a start does that for
+        all chunks in this node's partitions, and not only for the candidates.
+
+        Raises DynafsError if the scan is incomplete. No candidate may be removed then.
+        """
         view = self._cluster.view
         missing: list[Reference] = []
         examined = 0
-        partitions_to_repair = self._owned_partitions(view) if self._is_first else set()
+        partitions_to_repair = self._owned_partitions(view) if self._is_first_scan else set()
         # All members read at the same time, so this node's own part stands for the whole scan.
         self._job.progress.begin("records", self._store.estimated_rows("records"))
         read_count = self._reader.read_count
-        async for uses in self._all_uses(view, candidates.partitions(view.partition_count) | partitions_to_repair):
+        # The candidates' partitions are scanned whether this node owns them or not.
+        partitions = candidates.partitions(view.partition_count) | partitions_to_repair
+        async for uses in self._all_uses(view, partitions):
             self._job.progress.advance(self._reader.read_count - read_count)
             read_count = self._reader.read_count
             for use in uses:
@@ -94,6 +103,7 @@ class ManifestScan:
                     examined += 1
                     if examined % IDS_PER_TURN == 0:
                         await asyncio.sleep(0)
+                # The use itself counts too, so that a long series of irrelevant ones cannot block the event loop.
                 examined += 1
                 if examined % IDS_PER_TURN == 0:
                     await asyncio.sleep(0)
@@ -102,7 +112,7 @@ class ManifestScan:
                     missing = []
         await self._restore(missing)
         self._job.progress.end()
-        self._is_first = False
+        self._is_first_scan = False
 
     def _owned_partitions(self, view: RingView) -> set[int]:
         me = self._cluster.me
@@ -114,7 +124,8 @@ class ManifestScan:
 
     async def _missing_references(self, view: RingView, chunk_id: bytes, use: Use) -> list[Reference]:
         """Return the references that this node's copy or fragments of a chunk lack for a use."""
-        # They are due at once, because the version may be deleted and its release sent before they are stored.
+        # With `GUESSED_MS` in place of the current time, the collector checks a reference soon. That is needed because
+        # the version may be deleted before the reference is stored, and that delete would not release it.
         return [
             Reference(piece_id, use.upload_id, use.key, GUESSED_MS)
             for piece_id in _piece_ids(view, chunk_id)
@@ -135,16 +146,16 @@ class ManifestScan:
     async def _all_uses(self, view: RingView, partitions: set[int]) -> AsyncIterator[list[Use]]:
         """Yield at least the uses of all chunks in these partitions."""
         self._attempts += 1
-        # No member reads before all have named their tokens.
+        # A request for zero records only fetches the handoff token. All tokens must be known before any member reads.
         probes = await self._ask_all(dict.fromkeys(view.required, ScanManifests(b"", 0, view.version)))
         tokens = {node: answer.message.handoff_token for node, answer in probes.items()}
         older = [node for node in tokens if not self._cluster.supports(node, ScanUses, unknown="old")]
-        sharing = {node: token for node, token in tokens.items() if node not in older}
-        assert {*sharing, *older} == set(view.required), "the scan would leave out a member that is in"
+        sharing_tokens = {node: token for node, token in tokens.items() if node not in older}
+        assert {*sharing_tokens, *older} == set(view.required), "the scan would leave out a member that is in"
         # The first switch to versioning changes the ring's version, which fails a scan that is under way.
         key_ranges = PASSES if view.state.has_history else [ALL_KEYS]
         for start, stop in key_ranges:
-            async for uses in self._shared_uses(sharing, partitions, start, stop, view.version):
+            async for uses in self._shared_uses(sharing_tokens, partitions, start, stop, view.version):
                 yield uses
             for node in older:
                 async for uses in self._uses_at_older(node, tokens[node], start, stop, view.version):
@@ -163,7 +174,7 @@ class ManifestScan:
         cursors = dict.fromkeys(tokens, Cursor(start))
         body = msgspec.msgpack.encode(sorted(partitions))
         while unfinished := {node: cursor for node, cursor in cursors.items() if cursor.key < stop}:
-            # A slow scan is more exposed to whatever has failed the last one.
+            # Members read slowly for a routine scan. A retry is not slowed, or it would likely fail again.
             is_routine = self._job.is_routine and self._attempts <= 1
             requests = {node: ScanUses(cursor, stop, ring_version, is_routine) for node, cursor in unfinished.items()}
             for node, answer in (await self._ask_all(requests, body)).items():
@@ -206,7 +217,10 @@ class ManifestScan:
 
 
 def _piece_ids(view: RingView, chunk_id: bytes) -> list[bytes]:
-    """Return all ids under which a chunk may be stored here. Candidates compare only what these have in common."""
+    """Return the id of a chunk, and those of its fragments if erasure coding was ever used.
+
+    They all begin with the same bytes, so `Candidates` treats them as one chunk.
+    """
     return [chunk_id, *(fragment_id(chunk_id, slot) for slot in range(SLOTS if view.state.has_used_code else 0))]
 
 

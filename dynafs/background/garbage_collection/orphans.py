@@ -21,7 +21,7 @@ SUSPECT_SHARE = 0.05
 SUSPECT_SHARE_REBUILT = 0.9
 #: A power cut keeps only the uploads in flight out of the index. More than these point to an outdated index.
 INTERRUPTED_UPLOADS_MAX = 64
-#: Likewise: the index is synced about twice a second while chunks arrive.
+#: More unindexed bytes than these do too, since the index is synced about twice a second while chunks arrive.
 UNINDEXED_BYTES_MAX = 1 << 30
 #: Objects that a preview names for each node.
 NAMES_MAX = 10
@@ -35,7 +35,7 @@ class Kind(IntEnum):
     SHARED = 0
     #: The object was deleted or replaced, or the upload was never seen as a version.
     EXPLAINED = 1
-    #: The reference is a guess, and the object has no record.
+    #: The object has no record, and this node has found the chunk in a segment or released it on its own guess.
     FOUND = 2
     #: The upload was a version, and not even a tombstone is left of it.
     VANISHED = 3
@@ -111,6 +111,9 @@ class OrphanCount:
 
     def is_suspect(self, *, is_rebuilt: bool) -> bool:
         """Return whether there are more orphans than ordinary events explain.
+
+        `VANISHED` orphans always count towards `SUSPECT_SHARE`. `FOUND` ones count only if there are more than a power
+        cut leaves. After a rebuild of the index many of them are normal, so they have a much higher limit of their own.
 
         is_rebuilt: whether this node has lost records, so that its index was rebuilt or refilled.
         """

@@ -3,9 +3,13 @@
 Such a loss is called a *gap*. It makes the chunks of living objects look unused, so garbage collection keeps all chunks
 without a recorded delete (*orphans*) while a member's gap is open or lasting.
 
-Rule: a gap opens when the disk is found lost or outdated, or when a new index meets old segments (`storage.recovery`).
-After the refill, it is filled if each of the node's partitions has another owner without a gap. If all owners of one
-have a gap, it is lasting. That verdict stands, since a member that joins later has no gap and no records either.
+A gap has one of three states:
+
+- `OPEN`: `DiskHistory` has reported the disk lost or outdated, or a new index has met old segments
+  (`storage.recovery`). The node then *refills* its disk from its peers, and afterwards decides between the other two.
+- `FILLED`: each of the node's partitions has another owner that lacks no records, so the refill has restored them.
+- `LASTING`: all owners of some partition lack records. This is not judged again, since a member that joins later would
+  look intact without having those records.
 """
 
 import asyncio
@@ -20,7 +24,7 @@ from dynafs.ports import Store
 from dynafs.ports.progress import Doubt
 from dynafs.ports.rows import GAP_FACT, Gap
 
-#: Between two looks at an open gap. It has to be filled before an operator replaces the other disks in turn.
+#: Time between attempts to decide an open gap. It is short, since an operator may soon replace the next disk too.
 LOOK_S = 1.0
 
 
@@ -56,6 +60,7 @@ class RecordGap:
 
     def _on_loss(self) -> None:
         """Open a gap, unless the disk has lost only chunks. A lasting gap stays lasting."""
+        # `progress.missing` is set if the disk is behind a write position that the node is known to have reached.
         if self._disk.loss_reason == Doubt.CHUNKS_BEHIND and self._disk.progress.missing is None:
             return
         self._set(Gap.LASTING if self.state is Gap.LASTING else Gap.OPEN)
@@ -81,7 +86,8 @@ class RecordGap:
         """Declare the open gap filled or lasting. It stays open if the members' reports prove neither."""
         loss = self._disk.loss
         if loss.is_undone and not loss.is_outdated:
-            # The real disk is back, and its stand-in has taken no writes.
+            # The node ran on another disk for a while, say after a failed mount. The real disk is back (`is_undone`),
+            # and no client has written to the other one (not `is_outdated`).
             self._set(Gap.FILLED)
             return
         reports = (await ask_about_orphans(self._cluster)).replies

@@ -10,7 +10,11 @@ Rule: a collector that has references to expire announces a scan for a quarter o
 collectors get a *turn*: a run that makes their second checks. Those that then have chunks to remove wait for the start.
 Of two announced times the earlier one holds. They travel as durations, so clocks need not agree.
 
-Only cost depends on this. A collector that misses an announcement, or is late for the start, causes another pass.
+For example, with a grace of an hour, a scan that is announced at 12:00 gives turns at 12:07:30 and starts at 12:15.
+Collectors send their requests `slack_s` before the start, and members hold them until the start, to serve all at once.
+After a scan, a node pauses before it announces another, for a time that grows with the duration of the scan.
+
+Safety does not depend on this. A collector that misses an announcement or the start only causes another pass.
 """
 
 import asyncio
@@ -27,7 +31,7 @@ from dynafs.wire.messages.scans import PlannedScan, PlanScan
 
 #: The pause after a scan is this many times as long as it took, but at most the grace.
 SCAN_PAUSE_FACTOR = 100
-#: The same above the soft mark.
+#: The factor when the disk is above its soft watermark.
 SCAN_PAUSE_FACTOR_URGENT = 10
 
 
@@ -41,15 +45,16 @@ class ScanSchedule:
         self._now_s = clock.monotonic_s
         self._run_collector = run_collector
         self._grace_s = cluster.limits.grace_s
+        #: the time from the announcement of a scan to its start
         self._notice_s = cluster.limits.scan_notice_s
         #: how far apart requests may arrive that were sent at the same time
         self.slack_s = min(cluster.limits.scan_page_s, self._notice_s / 10)
         #: the start of the last or next planned scan
         self._start_s = -math.inf
-        #: the start of the turn that the collector has not taken yet
+        #: the start of the turn that the collector has not taken yet; infinite if there is none
         self._turn_s = math.inf
         #: the end of this node's last work for a scan
-        self._worked_s = -math.inf
+        self._work_ended_s = -math.inf
         #: {role: how long it worked for that scan}
         self._took_s: dict[str, float] = {}
         self._is_hurried = asyncio.Event()
@@ -85,7 +90,7 @@ class ScanSchedule:
             self._plan(answer.message.wait_ms)
 
     def take_turn(self) -> bool:
-        """Return whether a run that begins now may expire references.
+        """Return whether a run that begins now may make second checks, and use up the turn if one is due.
 
         A turn does not lapse, or a collector that is always late would never free anything.
         """
@@ -93,10 +98,11 @@ class ScanSchedule:
         if now_s >= self._turn_s:
             self._turn_s = math.inf
             return True
-        # A job forgets earlier requests when a run begins.
+        # The run for the coming turn is requested again, because a job forgets such requests whenever a run begins.
         self._run_collector(self._turn_s - now_s)
         if not self._cluster.others:
             return self._is_rested()
+        # Any further run between the turn and the start is still in time for the scan.
         return self._start_s - self._notice_s / 2 <= now_s < self._start_s
 
     async def wait_to_ask(self) -> None:
@@ -119,18 +125,18 @@ class ScanSchedule:
     def note_work(self, role: Literal["collector", "member"], began_s: float) -> None:
         """Add work that has just ended to the duration of the scan, which sets the pause before the next one."""
         now_s = self._now_s()
-        is_new_scan = began_s > self._worked_s + min(self._notice_s / 2, self._pause_s())
+        is_new_scan = began_s > self._work_ended_s + min(self._notice_s / 2, self._pause_s())
         if is_new_scan:
             self._took_s.clear()
         has_waited_for_start = 0 < self._start_s - began_s <= 2 * self.slack_s
         if has_waited_for_start:
             began_s = min(self._start_s, now_s)
-        self._worked_s = now_s
+        self._work_ended_s = now_s
         self._took_s[role] = self._took_s.get(role, 0.0) + now_s - began_s
 
     def _is_rested(self) -> bool:
         """Return whether the pause after the last scan is over."""
-        return self._now_s() - self._worked_s >= self._pause_s()
+        return self._now_s() - self._work_ended_s >= self._pause_s()
 
     def _pause_s(self) -> float:
         factor = SCAN_PAUSE_FACTOR_URGENT if self._store.reached_mark() else SCAN_PAUSE_FACTOR

@@ -11,7 +11,8 @@ catches up, and then they advance together. **A batch is closed before its first
 kept.** Each reply is therefore as fresh as if the collector had scanned alone, and any request can be repeated.
 
 Before a batch, the member waits for the collectors of the last one. If one stays away, the others go on without it.
-Unless one of them is in a hurry, the member reads within its budget of routine work.
+The member reads more slowly while its clients' requests are slow (`Throttle`). If all requests of a batch are
+*routine*, which means not urgent, it also keeps to the node's small `Budget` for routine background work.
 
 Alternatives: a stored result of a pass grows with the node's data, and is too old for any collector that asks later.
 Sending the candidates to the members would make each of them hold those of the whole cluster.
@@ -43,8 +44,8 @@ from dynafs.replica.hints import HintBook
 from dynafs.ring.keyspace import partition_of
 from dynafs.wire.messages.scans import END_KEY, Cursor, ScannedUses, ScanUses, Use, checked_partitions
 
-#: For the replies of one member to all collectors, and so for those of all members to one collector. Each reply may
-#: exceed its share by the ids of one record or manifest page.
+#: Divided by the number of nodes, this is the size limit of a reply. That bounds both what a member sends and what a
+#: collector receives at once. A reply may exceed its limit by the ids of one record or manifest page.
 REPLIES_SIZE_BYTES_MAX = 4 << 20
 #: Memory for a use, without its key and ids.
 USE_SIZE_BYTES = 160
@@ -56,7 +57,12 @@ TURN_S = 0.002
 
 @dataclass(eq=False, slots=True)
 class _Pending:
-    """A request, and its reply so far."""
+    """A collector's request, and its reply so far.
+
+    partitions: the partitions whose chunk ids it wants.
+    after: its cursor in this node's records, which advances when a batch is read.
+    stop: the key at which its range ends.
+    """
 
     peer: str
     partitions: set[int]
@@ -115,15 +121,15 @@ class SharedPass:
         self._throttle = throttle
         self._now_s = budget.clock.monotonic_s
         self._budget = budget
-        #: the collectors watch the time, so the allowance of a pass has no end
+        #: paces the current pass by the budget. It has no deadline: a late collector ends the pacing by `is_routine`.
         self._allowance = Allowance(budget, math.inf)
         self._waiting: list[_Pending] = []
         #: collectors that will ask again
-        self._absent: set[str] = set()
+        self._expected_peers: set[str] = set()
         #: set when the last of them has asked
         self._all_here = asyncio.Event()
         #: how often the next batch has waited for them, for `ScanSchedule.slack_s` each time
-        self._waits = 0
+        self._wait_count = 0
         self._task: asyncio.Task[None] | None = None
 
     def register(self, dispatcher: Dispatcher) -> None:
@@ -141,13 +147,14 @@ class SharedPass:
         done = self._cluster.loop.create_future()
         pending = _Pending(peer, partitions, request.after, request.stop, request.is_routine, done)
         self._waiting.append(pending)
-        self._absent.discard(peer)
-        if not self._absent:
+        self._expected_peers.discard(peer)
+        if not self._expected_peers:
             self._all_here.set()
         if self._task is None or self._task.done():
             self._task = supervised("shared pass", self._run)
         await pending.done
-        # The ring, the disk and the token must have lasted until the end of the reads.
+        # The ring or the disk may have changed during the reads. The handoff token is also read only now, so that the
+        # collector notices if a record has moved to another node meanwhile.
         self._check(request.ring_version)
         return Answer(ScannedUses(pending.after, self._hints.handoff_token), msgspec.msgpack.encode(pending.uses))
 
@@ -162,7 +169,7 @@ class SharedPass:
     async def _run(self) -> None:
         """Answer batches of requests until none is waiting."""
         while self._waiting:
-            is_ready = await self._gather()
+            is_ready = await self._wait_for_collectors()
             requests = [request for request in self._waiting if not request.done.done()]
             self._waiting = []
             # While some collectors are absent, the others get empty replies, so that their requests do not time out.
@@ -176,23 +183,24 @@ class SharedPass:
                     request.done.set_exception(error)
                     continue
                 request.done.set_result(None)
+                # A range that stops before `END_KEY` is followed by a second range.
                 will_ask_again = request.after.key < END_KEY or request.stop < END_KEY
                 if will_ask_again:
-                    self._absent.add(request.peer)
-            self._absent -= {request.peer for request in self._waiting}
+                    self._expected_peers.add(request.peer)
+            self._expected_peers -= {request.peer for request in self._waiting}
 
-    async def _gather(self) -> bool:
+    async def _wait_for_collectors(self) -> bool:
         """Wait a little for more requests; return whether the next batch should begin."""
-        if self._absent:
+        if self._expected_peers:
             self._all_here.clear()
             with suppress(TimeoutError):
                 async with asyncio.timeout(self._schedule.slack_s):
                     await self._all_here.wait()
-            self._waits += 1
-            if self._absent and self._waits < PATIENCE_SLACKS:
+            self._wait_count += 1
+            if self._expected_peers and self._wait_count < PATIENCE_SLACKS:
                 return False
-        self._absent = set()
-        self._waits = 0
+        self._expected_peers = set()
+        self._wait_count = 0
         await self._schedule.wait_to_read()
         return True
 
@@ -205,7 +213,7 @@ class SharedPass:
         resumed_s = began_s
         deadline_s = began_s + self._cluster.limits.scan_page_s
         is_routine = all(request.is_routine for request in requests)
-        if cursor == Cursor(b""):
+        if cursor == Cursor(b""):  # a new pass begins
             self._allowance = Allowance(self._budget, math.inf)
         self._allowance.begin_step()
         async with aclosing(self._reader.uses_after(cursor)) as steps:

@@ -3,15 +3,18 @@
 Problem: a tombstone removed too early lets the deleted file return, from a node that was down or in a delayed message.
 Tombstones that are never removed make a bucket slower for ever.
 
-Rule: the first owner of a file proposes to remove its tombstone. Every owner must hold exactly this record and find it
-older than `tombstone_grace_s` by its own clock (without a jump that it doubts), and no other node may hold any record
-of the file, so no hint for it can be under way. If one of them does not answer, the tombstone stays. An owner that
-missed the removal brings the tombstone back to the others, which is harmless: a missing record never counts as newer
-than an existing one.
+Rule: the first owner of a file proposes to remove, or *reap*, its tombstone (`reap`), and each owner removes its copy
+(`serve`). All of this must hold:
 
-Members that hold nothing of the file's partition are not asked about each file (`stray_survey`).
+- Every owner has exactly this record.
+- No other node has any record of the file, so none can hand an old version back. Members that hold nothing of the
+  file's partition are not asked about each file (`stray_survey`). If a node does not answer, the tombstone stays.
+- The tombstone is older than `tombstone_grace_s` by the clock of the owner that removes it.
+- The ring is not changing, and no member is out.
+- It is a plain tombstone (`is_reapable`), and not, for example, the delete marker of a versioned file.
 
-Nothing is reaped while the ring changes or a member is out. A head with a delete marker or a note is never reaped.
+An owner that missed the removal brings the tombstone back to the others. That is harmless: a missing record never
+counts as newer than an existing one.
 
 Tested in the simulator with nodes that are down for long, delayed messages, and clocks that jump.
 """
@@ -146,11 +149,14 @@ class TombstoneReaper:
         return self._is_past_grace(max(written_by_ms(version.stamp) for version in versions))
 
     def _is_past_grace(self, wall_ms: int) -> bool:
+        # A wrong clock must not age a tombstone: `steady_ms` leaves out suspicious jumps of the clock, and
+        # `counted_ms` corrects a date from a clock that was behind.
         return self._clock.steady_ms() - self._last_run.counted_ms(wall_ms) > self._grace_ms
 
     async def _objections(self, node: str, digests: dict[bytes, bytes]) -> list[bytes]:
         """Return the keys for which a node holds another record than it should, or all keys if it does not answer."""
         owners = self._cluster.owners
+        # An owner should have the tombstone. Any other node should have no record, whose digest is empty.
         rows = [(key, digest if node in owners(file_hash(key)) else b"") for key, digest in digests.items()]
         try:
             return await differing_keys(self._cluster, node, rows)
@@ -174,7 +180,7 @@ class TombstoneReaper:
             await self._disk.note_reaped(max(times_ms))
             due = {key: promise for key, promise in self._due(rows).items() if due.get(key) == promise}
         self._assert_reapable(due)
-        # All at once: a promise that is made while the disk syncs must stay.
+        # An empty value removes. All removals are submitted before any wait, so that none hits a promise made later.
         removals = [self._store.put_record(key, b"") for key in due]
         removals += [self._store.put_promise(key, b"") for key in due if self._store.promise(key)]
         await asyncio.gather(*removals)

@@ -4,10 +4,13 @@ Garbage collection checks twice that a chunk's upload has no version, and normal
 checks, so that transfers in flight can end. A reclaim asks the members instead, and gets a `Clearance`. A *pin* names
 an upload whose chunks a transfer still needs. A *release* tells a chunk's owners that its version was deleted.
 
-Rule: two rounds after the first checks. In each, a member finishes its commits in flight and names its pins
-(`contents.pins`). The first round shows that no member is frozen with a version in its hands. During the pause that
-follows, the writes that were sent before it arrive or are dropped, so the second checks see them. Reads of records end
-too, and the downloads and copies that they start are pinned by the second round.
+Rule: after the collector's first checks, `clear` asks all members in two *rounds*. In each round, a member finishes its
+commits in flight and names its pins (`contents.pins`).
+
+1. The first round shows that no member is frozen in the middle of a commit, which it could complete later.
+2. A pause lets all earlier requests arrive or be dropped. The collector's second checks thus see every such write.
+3. Reads of records have ended during the pause too. The second round gets the pins of the downloads and copies that
+   those reads have started.
 
 A member that is out is not asked, nor is a node outside the ring. Their uploads have references that are not released,
 and their commits run at members. Only their downloads and copies of deleted objects can fail.
@@ -91,7 +94,7 @@ class Confirmation:
     async def wait_for_releases(self) -> None:
         """Give the releases of recent deletes time to arrive. Raises Unconfirmed."""
         for _ in range(RELEASE_ROUNDS_MAX):
-            # Also at first: the owner that sends them need not be one of those that have acknowledged the delete.
+            # Even the first round waits: the owner that sends the releases may learn of the delete after the others.
             await asyncio.sleep(RETRY_S)
             if not any(answer.message.is_releasing for answer in await self._round()):
                 return

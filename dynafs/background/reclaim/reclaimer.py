@@ -55,8 +55,9 @@ class Reclaimer:
         self._unconfirmed: dict[str, str] = {}
         self._error = ""
         self._step_began_s = 0.0
+        #: whether a full disk has requested the next run, rather than an operator
         self._is_automatic = False
-        #: whether the next run counts as one with the last
+        #: whether the next run was requested during another, so that the report adds up the bytes that both free
         self._is_repeated = False
         #: the next run also frees the orphans that were found up to this running time
         self._given_up_s = -math.inf
@@ -78,7 +79,8 @@ class Reclaimer:
     def start(self, *, is_automatic: bool = False) -> None:
         """Start a reclaim. One that runs may have missed recent deletes, so it is repeated, and both count as one.
 
-        is_automatic: leave the dead bytes to compaction, which spares mostly live segments once the disk has room.
+        is_automatic: whether a full disk is the cause. The step "compacting" is then left to regular compaction, which
+            spares mostly live segments once the disk has room.
         """
         self._is_automatic = is_automatic
         self._is_repeated |= self._state in STEPS
@@ -111,7 +113,7 @@ class Reclaimer:
             with self._noting():
                 await self._collect()
             if not is_automatic:
-                # Dead bytes need nobody's confirmation.
+                # Even if collection was refused, the space of chunks that were removed earlier can be freed.
                 self._begin("compacting")
                 with self._noting():
                     self._freed_bytes += await self._compactor.free_now()
@@ -129,6 +131,7 @@ class Reclaimer:
         await self._confirmation.wait_for_releases()
         with self._noting():
             await self._work(self._collector.run_at_once())
+        # Nothing can be collected if the collector is paused, or if its queue of references is empty.
         if self._collector.job.status.is_paused or not await self._store.scan_queue(b"", 1):
             return
         self._begin("confirming")
@@ -148,7 +151,10 @@ class Reclaimer:
 
     @contextmanager
     def _noting(self) -> Iterator[None]:
-        """Note what is in the way of a step, and go on. This job is not to blame: the others count their failures."""
+        """Catch the error of a step, and keep it for the report.
+
+        It is noted as a refusal (NotSafe), because the job that has failed counts the failure itself.
+        """
         try:
             yield
         except Unconfirmed as refusal:
