@@ -9,12 +9,15 @@ them. Finding out that nothing is missing must be cheap, however much is stored.
 Rule: at every interval, and soon after a peer comes up, a node compares the roots of the partitions that it shares with
 each other owner, then the branches and leaves under roots that differ, then the entries of those leaves, many leaves
 per request and several requests at a time. Records are merged in both directions. A chunk that another owner lacks is
-sent by the first owner that has it, if a version still uses it. A node that refills its disk is left alone meanwhile.
-Between comparisons it is only asked whether it has finished: a refill can take a day, and comparisons delay clients.
-Partitions that a new owner pulls are not compared with it until the ring switches: the same work would be done twice,
-and crowd the pull out of the window.
-If a leaf differs but its entries are equal, the tree is wrong and its branch is recomputed. From time to time
-`tree_rebuild` recomputes all branches, and compares every record with its tree.
+sent by the first owner that has it, if a version still uses it.
+
+There are three special cases:
+- A node that refills is left out, because a refill can take a day and comparisons delay clients. Short extra runs only
+  ask whether it has finished.
+- A new owner that is pulling a partition in a ring change is left out until the ring switches. Otherwise, the same data
+  would be copied twice, which would slow the pull down.
+- If a leaf differs but its entries are equal, the tree is wrong and its branch is recomputed. From time to time
+  `tree_rebuild` recomputes all branches, and compares every record with its tree.
 
 Alternatives: exchanging every key (Swift's replicator; `record_walk` does it for references) is simpler, but its cost
 grows with the amount of stored data. Trees over key ranges need a pass over all data to be built; sums that every write
@@ -130,7 +133,9 @@ class AntiEntropy:
                 self._leave_out(kind, self._cluster.me)
                 continue
             shared = await self._shared()
-            # A restored disk stays marked until its records have been compared with all its witnesses.
+            # A disk that was restored from a snapshot may have the last copies of some records. It stays marked
+            # (`must_compare`) until a run has covered all witnesses, the members that it has to hear from. Its id
+            # (generation) is taken first, in case another loss is found during the run.
             restored_generation = self._disk.generation if kind == "records" and self._disk.must_compare else ""
             await self._trees.in_batches(
                 kind, shared, self._repair, lambda _, error: job.note(error), partial(self._leave_out, kind)
@@ -174,7 +179,8 @@ class AntiEntropy:
 
     async def _shared(self) -> dict[str, list[int]]:
         """Return {peer that is up: partitions that both own}, without those that one of them is pulling."""
-        # A node that does not know that it is out would fetch the tombstones of the files that it is to rescue.
+        # Use only peers whose ring this node has seen. A removed node that still takes itself for an owner would fetch
+        # tombstones, and so erase the files that an operator may have started it to recover.
         peers = await self._rescue.checked_peers()
         view = self._cluster.view
         me = self._cluster.me

@@ -6,18 +6,22 @@ an erasure-coded fragment. `peers` are always those that are up and whose ring t
 Problem: an owner that was down for a minute should not need a comparison with all its peers to catch up, and in the
 meantime there should be as many copies as the write asked for.
 
-Rule: for each owner that fails, the coordinator of a write also sends it to a fallback. The fallback stores the record
-or chunk and, in the same commit, a hint that names the owner. When the owner is up again, the fallback sends it
-everything, many at a time. It removes a hint only after the owner's ack, which means fsynced and verified,
-and its own copy when no hint for it is left. The index finds hints by their target, so they survive a restart. If a
-fallback stores too much, the walk repairs the owner instead. So it does after a hint has got too old; but that hint
-goes only when a majority of the owners have verified their copies, or have been sent good ones in the same way.
+Rule: for each owner that fails, the coordinator of a write sends it to a "fallback", a node that is no owner. The
+fallback stores the record or chunk and, in the same commit, a hint that names the owner. When the owner is up again,
+the fallback delivers its hints, many at a time. It removes a hint after the owner's ack, which means fsynced and
+verified, and it removes its own copy when no hint for that is left.
 
-An owner may keep a hint beside its own copy, for another owner that was slow. That one is up, so it is served at once.
+There are some special cases:
+- An old hint expires, but only when a majority of the owners have good copies. The record walk then repairs the target,
+  as it does if a fallback had no room for a hint.
+- An owner may keep a hint beside its own copy, for another owner that was merely slow. It is delivered right away.
+- A crash or a ring change can leave strays without hints. They get hints for all their owners (`hint_record`,
+  `hint_chunk`), unless `drop_held` finds that the owners have them already.
+- A node that was removed from the ring may hold the last copy of a file. So `RescueGuard` is called before each
+  removal, and if necessary "sets the store aside": it keeps a copy that an operator can export.
 
-Records and chunks of other nodes that have no hint (left by a crash or a ring change) get hints for all their owners.
-A page of such records is first compared with the owners, and those that all of them hold are removed at once.
-`rescue` guards the copies of a node that may be out of the ring.
+A hint for a chunk is about one "reference", which names an upload that uses the chunk. For records, the store's
+`read_record` returns the durable bytes and `latest_record` the newest, so the two differ while a write is pending.
 
 Tested in the simulator: after every run no hint is left, and no copy is on a node that does not own it.
 """
@@ -167,7 +171,7 @@ class Handoff:
         return [node for node in others if node in peers or node == self._cluster.me]
 
     def _is_enough(self, hint: Hint, count: int) -> bool:
-        """Return whether this many owners are a majority; of two, one has to do."""
+        """Return whether this many owners are a majority. With only two owners, one is enough."""
         owner_count = len(self._owners(hint))
         majority = owner_count // 2 + 1
         return count >= max(min(majority, owner_count - 1), 1)
@@ -207,7 +211,7 @@ class Handoff:
             await self._load(hint)
             is_sent = self._cluster.is_up(hint.target) and await self._send(hint)
             if not is_sent:
-                # This call may have waited for long, and a later write's hint, which counts for its quorum, must stay.
+                # A later write may have replaced the hint meanwhile. The new hint may count for a quorum, so it stays.
                 has_expired = await self._is_dispensable(hint, peers) and self._hints.is_current(hint)
                 if not has_expired:
                     return 0
@@ -273,6 +277,7 @@ class Handoff:
         That is usual after a ring change, and asking saves a transfer, because records contain small files. The target
         of a write's hint has missed that write, so it is not asked.
         """
+        # The size of a write's hint includes its record. That of a stray's hint is only the fixed overhead.
         is_stray = hint.size_bytes <= HINT_SIZE_BYTES
         # A returning member may still withdraw what it has.
         if not is_stray or len(data) < COMPARED_SIZE_BYTES_MIN or hint.target in self._cluster.view.away:
@@ -343,7 +348,7 @@ class Handoff:
         The caller must have the evidence that `_process` describes. A record with a pending write stays. Of a chunk,
         only this upload's reference is dropped.
         """
-        # Again: the node may have learned the ring since the page began.
+        # `_process_target` has called this too, but the node may have learned since then that it was removed.
         await self._rescue.before_removal()
         owners = self._owners(hint)
         if self._cluster.me in owners or self._hints.has_hint(hint, owners):

@@ -3,11 +3,15 @@
 The current owners of a partition are its "sources". A "slot" is the position of one fragment in an erasure-coded chunk.
 An epoch identifies the ring that the cluster is moving to.
 
-Every request to a source carries the version of the moving ring. A source with that version rejects writes from nodes
-with an older one (`replica.fence`), so nothing is added behind the pull. `resync.tree_pull` copies the contents, and
-`resync.fill` the fragments of the slots that the node gains.
-A source is done when nothing of it is missing here, and a partition when enough of its sources are done. This state is
-not durable: comparing again after a restart costs little. `replica.gains` says when the disk is too full to go on.
+`resync.tree_pull` copies the records and chunks, and `resync.fill` the fragments of the slots that the node gains. A
+source is done when nothing of it is missing here, and a partition when enough of its sources are done. This state is
+not durable: comparing again after a restart costs little.
+
+Every request to a source carries the new ring version. A source with that version rejects writes from nodes with an
+older one (`replica.fence`), so no write can bypass the new owner after the pull has passed its key.
+
+The pull pauses when the disk is too full. An ordinary ring change stops at the lowest ("soft") watermark, and a forced
+one at the next (`replica.gains`). `Transfers.refusals` counts the transfers that were refused for lack of room.
 """
 
 import asyncio
@@ -66,7 +70,7 @@ class PartitionPull:
         #: {partition with new slots: whether they have all their fragments}
         self._is_filled: dict[int, bool] = {}
         #: the value of `Transfers.refusals` before the latest pull
-        self._refusals = 0
+        self._refusals_before = 0
         #: the loop time at which the last pull ended, if the disk had no room for it
         self._refused_s: float | None = None
 
@@ -89,13 +93,13 @@ class PartitionPull:
         ]
 
     def waits_for_room(self) -> bool:
-        """Return whether the disk has refused something of the current change, and still would."""
+        """Return whether the disk has had no room for data of the current ring change, and is still too full."""
         view = self._cluster.view
         if view.state.step is not Step.MOVING or view.ring.epoch != self._epoch:
             return False
         mark = self._store.reached_mark()
         is_full = stops_at_soft_mark(view.state) if mark == "soft" else bool(mark)
-        return is_full and (self._refused_s is not None or self._transfers.refusals > self._refusals)
+        return is_full and (self._refused_s is not None or self._transfers.refusals > self._refusals_before)
 
     async def pull(self, view: RingView) -> None:
         """Pull what is missing from all current owners that are up. Failures are noted and retried."""
@@ -108,14 +112,14 @@ class PartitionPull:
         was_just_refused = self._refused_s is not None and now_s() < self._refused_s + FULL_RETRY_S
         if was_just_refused and self.waits_for_room():
             return
-        self._refusals = self._transfers.refusals
+        self._refusals_before = self._transfers.refusals
         await self._pull(view)
-        self._refused_s = now_s() if self._transfers.refusals > self._refusals else None
+        self._refused_s = now_s() if self._transfers.refusals > self._refusals_before else None
 
     def _merge_with_room(self, key: bytes, data: bytes) -> "asyncio.Future[None]":
         """Merge a record, but raise StoreFull for a new one that the disk has no room for: it may contain a file."""
-        is_new = self._store.reached_mark() and not self._store.read_record(key)
-        if is_new and needs_room(decode_record(data).newest, None):
+        is_new_on_full_disk = self._store.reached_mark() and not self._store.read_record(key)
+        if is_new_on_full_disk and needs_room(decode_record(data).newest, None):
             self._transfers.check_room(file_hash(key))
         return self._merge(key, data)
 

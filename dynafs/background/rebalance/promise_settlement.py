@@ -4,9 +4,9 @@ Conditional writes use Paxos. An owner's "promise" is the stamp below which it r
 while no version has reached that stamp. To "decide" a file is to run a Paxos round that keeps its current value, after
 which no older proposal can take effect.
 
-Problem: a conditional write has the promises of owners that the next ring may not have. Another version, which these
-owners had promised to refuse, could be copied to enough new owners to be read; a node that was away and has accepted
-the conditional write would then bring that to light.
+Problem: promises stay with the old owners when a partition moves. For example, conditional write A gets their promises,
+but reaches only one node, which then goes down. Version B, which the old owners have promised to refuse, is copied to
+the new owners, and clients read it. When the node returns, A replaces B, although A's condition never saw B.
 
 Rule: before others copy from an owner during a ring change, it decides every file about which it has a promise above
 its newest version. From then on, promises of both rings count (`coordinator.decision`).
@@ -74,6 +74,7 @@ class PromiseSettlement:
 
     def _is_open(self, key: bytes, view: RingView) -> bool:
         """Return whether a file gets other owners, and a write that this node has promised may still take effect."""
+        # `writers` returns two sets of owners if the file moves, and one if it does not.
         if len(view.writers(file_hash(key))) == 1:
             return False
         newest = stored_record(self._store.latest_record(key)).newest
@@ -90,7 +91,7 @@ class PromiseSettlement:
             return
         owners = set(self._cluster.view.readers(file_hash(key)))
         if len(owners - self._buckets.made_without(name.file.bucket)) < policy.at(len(owners)).sources:
-            return  # Since the bucket was made, too few of these owners were in for a write to get its promises.
+            return  # So many owners have been away since the bucket was made that no write got enough promises.
         policy = upkeep_quorum(self._cluster, key, policy)
         # A former owner has kept the promise but not the version. A needless new stamp is harmful on restored disks:
         # it puts an outdated version above those that they have lost.

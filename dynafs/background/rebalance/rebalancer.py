@@ -89,6 +89,7 @@ class Rebalancer:
     async def _work(self, job: Job) -> None:
         """Learn the current ring state from peers, and do what it requires of this node."""
         nodes = [node for node in self._cluster.others if self._cluster.is_up(node)]
+        # The two differ if the disk has rejected the current state.
         if self._register.stored is not self._register.state:
             job.run_soon(STORE_RETRY_S)
         asked = self._next_peers_to_ask(nodes) if self.has_asked else nodes
@@ -97,6 +98,7 @@ class Rebalancer:
             job.run_soon(MOVING_INTERVAL_S)
         job.status.items += len(asked)
         if self._consensus.is_split:
+            # A peer has a ring that conflicts with this node's. Nothing moves until that is resolved.
             job.run_soon(MOVING_INTERVAL_S)
             return
         await self._settle_register(job, nodes)
@@ -105,22 +107,26 @@ class Rebalancer:
     async def _settle_register(self, job: Job, nodes: list[str]) -> None:
         """Propose what the cluster has yet to agree on, and recover a lost register from `nodes`.
 
-        Each step schedules the next run first, so that it is retried soon if it raises.
+        A proposal of `state.renewed()` keeps the ring as it is, and raises the version. Each step schedules the next
+        run first, so that it is retried soon if it raises.
         """
         if (pending := self._register.pending) is not None:
-            # The node that proposed it may have crashed before it announced the result.
+            # This node has voted for a state whose proposer may have crashed before it announced the result.
             job.run_soon(MOVING_INTERVAL_S)
             await self._consensus.propose(pending)
         while self._keys.provisional:
+            # An operator has accepted a new key of a member at this node. The whole cluster has to trust it.
             job.run_soon(MOVING_INTERVAL_S)
             node, key = next(iter(self._keys.provisional.items()))
             await self._consensus.propose(self._register.state.trusting(node, key))
         if not self._register.is_reliable:
+            # The disk is new or restored, so this node may have forgotten ring states and votes.
             job.run_soon(MOVING_INTERVAL_S)
             await self._consensus.recover(nodes)
         state = self._register.state
         if self._register.unmet != state.unmet and state.descent:
-            # Else the cluster would go on counting as a guess.
+            # `unmet` lists the first members that the cluster was founded without and has not met since. The agreed
+            # list differs from this node's, and a new version updates it. Old releases drop both it and `descent`.
             job.run_soon(MOVING_INTERVAL_S)
             with suppress(RingChanged):
                 await self._consensus.propose(state.renewed())
@@ -130,7 +136,8 @@ class Rebalancer:
         view = self._cluster.view
         if view.state.step is Step.STABLE:
             if self._register.is_abstaining:
-                # Else disks that are replaced one after the other would leave too few votes for any change.
+                # After losing its disk, this node may not vote until a new version is agreed on, so it proposes one.
+                # Otherwise, replacing disks one after the other would leave too few votes for any change.
                 job.run_soon(MOVING_INTERVAL_S)
                 with suppress(RingChanged):  # any decision ends the abstention
                     await self._consensus.propose(view.state.renewed())
@@ -160,7 +167,8 @@ class Rebalancer:
             may_advance = view.state.is_known_to_enough(await self._up_to_date(view.state), r_min)
         if may_advance and self._register.state is view.state:
             if view.state.is_recovery and view.state.has_history and view.state.step is Step.SWITCHED:
-                # The lost nodes may have taken a file's head and left its rows, or the reverse.
+                # The lost nodes may have taken the record of a file's current version and left those of its older
+                # versions, or the reverse. A recount makes them agree again.
                 await self._request_recount()
             await self._consensus.propose(view.state.advanced())
 
@@ -198,8 +206,9 @@ class Rebalancer:
         else:
             n = state.ring.n
             fewest = majority_of(n)
-        older = [policy.at(n).r for policy in quorums.policies if older_members(self._cluster, policy.at(n))]
-        return min([fewest, *older]), quorums.sources_by_partition(state.ring)
+        # Members of older releases may read from just R owners, even if that is less than a majority.
+        older_r = [policy.at(n).r for policy in quorums.policies if older_members(self._cluster, policy.at(n))]
+        return min([fewest, *older_r]), quorums.sources_by_partition(state.ring)
 
     async def _pulled(self, view: RingView, needed: list[int]) -> dict[str, list[int]]:
         """Return {new owner: partitions that it has pulled completely}, without nodes that do not answer."""

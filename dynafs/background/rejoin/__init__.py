@@ -7,24 +7,27 @@
 - `former_records` checks the records that a removed node sends.
 - `stray_survey` finds the members that must be asked before a tombstone is removed.
 
-The cost of a return follows what has changed. The search compares each partition with one other owner by the Merkle
-trees, and prefers an owner that is not refilling a lost disk. It reads the 1,024 branch sums, and on both nodes 72 sums
-and one leaf for each change. A leaf has about 150 records at ten million objects. `tools/dev bench return` measures it.
-These are its special cases:
+A return takes time in proportion to what has changed, not to the size of the store. The search compares the Merkle tree
+of each partition with one other owner, preferably one that is not refilling a lost disk. It reads the hashes of the
+1,024 branches, and for each changed record 72 further hashes and one leaf on both nodes. A leaf has about 150 records
+at ten million objects. `tools/dev bench return` measures this. The search has these special cases:
 
-- If the member holds a partition that it does not own, or is vacated, the search compares it like any other. Ranges in
-  which it has no record are skipped.
+- If the member holds a partition that it does not own, the search compares it like any other. Ranges in which the
+  member has no record are skipped.
 - If the owner has not synced a record yet, the owner reports it as different, because a power cut could undo it.
 - If no other owner is up, all records of the partition go to the review, which waits for a quorum.
-- If heads may have forked, the search compares with every owner.
+- If most owners have lost their disks, so that version histories may have diverged (a "fork"),
+  the search compares with every owner.
 - If a request fails, or the ring changes, the search goes on after the last leaf that was reviewed.
-- If the member's tree lacks one of its first 16 records, the search reads all records. A single wrong row elsewhere
+- If the member's tree lacks one of its first 16 records, the search reads all records. A single wrong entry elsewhere
   stays unnoticed until the trees are rebuilt, and its record unreviewed.
 - If the owner has wire version 6 or 7, the search reads all records and sends their digests: those trees do not tell
   what is durable.
 
-Three steps follow the size of the store, but run when the member is in again. Before the change back after a rebuild,
-it reads the chunks that it has kept, since the other copies are then removed (`background/rebalance/leftovers.py`).
-With an erasure code it lists the fragments of its slots, which no tree covers (`background/resync/fill.py`). After a
-fork it recounts the histories (`background/scrub/histories.py`).
+Three steps do take longer in a larger store, but they run when the member is back in service:
+
+- If its partitions were given to other nodes, it verifies the chunks that it has kept before it takes the partitions
+  back, because those nodes then remove their copies (`background/rebalance/leftovers.py`).
+- It lists its erasure-coded fragments, which no tree covers (`background/resync/fill.py`).
+- After a fork, it recounts the versions of each file (`background/scrub/histories.py`).
 """

@@ -1,27 +1,24 @@
-"""The review: a member that was out goes through its records before anyone may read them.
+"""The review: a member that returns to the cluster checks its records before anyone may read them.
 
-To "withdraw" a version is to remove this node's record of its file, and an "objection" is a reason to do so. To "set
-the store aside" is to keep a copy that an operator can export. A versioned file has a "head", the record of its current
-version, and a "row" for each older one. Heads may "fork" if a majority of owners lose their disks and write a new
-history (`replica.forked_heads`).
+Problem: a write that failed may have reached this node alone. While the node was marked out, the others may have
+collected its chunks, deleted its bucket, or turned on versioning. If that version spread now, it would replace a good
+version by an unreadable one, bring a file into a deleted bucket, or overwrite a locked one.
 
-Problem: a write that failed may have reached this node alone. While the node was out, the others may have collected its
-chunks, deleted its bucket, or begun to keep the file's history. It would replace a good version by an unreadable one,
-bring a file into a deleted bucket, or overwrite a locked one.
+Rule: each record that differs from that of another owner goes through three steps.
+1. `_review` merges the other owners' records into it, and looks for versions that only this node has.
+2. `_objection` looks for a reason, such as those above, why such a version must not come back. Without one it stays:
+   it is a harmless failed write, or an acknowledged one whose other copy was lost with a disk.
+3. `_withdraw` removes this node's record of the file if all other owners confirm that they lack the version, which
+   shows that it was never acknowledged.
 
-Rule: the node merges what the other owners have into each record that differs from theirs. A version that none of them
-holds then stays, like any failed write, and so does an acknowledged one whose other copy was lost with a disk. It is
-withdrawn only for a reason such as those above, and only if all other owners confirm that they lack it, which shows
-that it was never acknowledged. Their quorum first takes over whatever it had replaced here.
-
-An owner that has lost its disk since the version was written can confirm nothing, even once it is refilled: this may be
-the last copy. The version is then withdrawn only if it would destroy a version that the others hold, or if another
-owner confirms it for a bucket or chunks that are gone. The store is set aside first. A version with a lock does not go
-for its bucket's sake then: the bucket's record may be the one that is wrong.
-
-Buckets that acknowledge writes at few nodes (`QuorumPolicy.may_hide_writes`) are not deleted or switched meanwhile, and
-lose only the chunks of versions that an owner has replaced. Nothing is withdrawn in them: a chunk that seems gone may
-be on a fallback.
+There are three special cases:
+- An owner that has lost its disk since the version was written can confirm nothing, so this may be the last copy.
+  `_withdraw` then needs a stronger objection, and first "sets the store aside": it keeps a copy for an export.
+- If most owners have lost their disks, they may have written a new history for a versioned file: a "fork". This node's
+  "head", the record of the file's current version, is then saved as a "row", the record of an older version.
+- Buckets that acknowledge writes at few nodes (`QuorumPolicy.may_hide_writes`) are not deleted or switched to
+  versioning meanwhile, and lose only the chunks of replaced versions. Nothing written to them is withdrawn: a chunk
+  that seems gone may be on a fallback node.
 
 Alternatives: withdrawing every version that only this node has needs no reasons, but loses a write if a second disk has
 failed. Emptying the node, as after a leave, moves all its data again.
@@ -122,7 +119,7 @@ class _Others(NamedTuple):
 
     @property
     def silent(self) -> dict[str, str]:
-        """The failures of owners that may have the record. One that refills has lost it."""
+        """The failures of owners that may have the record, that is, of all but those that are refilling a lost disk."""
         return {node: code for node, code in self.failures.items() if code != ReplicaIncomplete.code}
 
 
@@ -239,34 +236,34 @@ class ReturnReview:
             return
         except StoreCorrupt:
             return  # it cannot spread, and the store has logged it
-        judged = self._store.latest_record(key)
+        judged_data = self._store.latest_record(key)
         for version in held.versions:
             if version.stamp in others.record.stamps:
                 continue
             if objection := await self._objection(key, version, own, others):
-                await self._withdraw(key, judged, others, objection, version.stamp.time)
+                await self._withdraw(key, judged_data, others, objection, version.stamp.time)
                 return
         if others.failures and not self._services.disk.is_rolled_back:
             # An owner that refills may have another head, which this node will not see before it replaces this one.
-            self._keep_version(key, judged)
+            self._keep_version(key, judged_data)
 
     async def _withdraw_rival(self, key: bytes, others: _Others) -> None:
         """Where an unversioned write meets a head with history, judge this node's side before a merge keeps both."""
-        judged = self._store.latest_record(key)
-        own = stored_record(judged)
+        judged_data = self._store.latest_record(key)
+        own = stored_record(judged_data)
         if own.rejects_unversioned(others.record) or others.record.rejects_unversioned(own):
             version = own.versions[0]
             if objection := await self._objection(key, version, own, others):
-                await self._withdraw(key, judged, others, objection, version.stamp.time)
+                await self._withdraw(key, judged_data, others, objection, version.stamp.time)
 
     async def _withdraw_collected_head(self, key: bytes, others: _Others) -> None:
         """Withdraw a head whose chunks are gone, before a merge keeps it as a version that nobody could read."""
-        judged = self._store.latest_record(key)
-        head = stored_record(judged).newest
+        judged_data = self._store.latest_record(key)
+        head = stored_record(judged_data).newest
         if head is None or head.stamp in others.record.stamps or kept_row(key, head) is None:
             return
         if (objection := await self._objection_to_chunks(key, head, others)) and objection.is_void:
-            await self._withdraw(key, judged, others, objection, head.stamp.time)
+            await self._withdraw(key, judged_data, others, objection, head.stamp.time)
 
     def _keep_version(self, key: bytes, data: bytes) -> None:
         """After a fork, store the version of a head in a row. That is durable before any later write."""
@@ -279,7 +276,9 @@ class ReturnReview:
         if record.versions and (stored := merge_pulled(self._services.merge, "", key, encode_record(record))):
             await stored
 
-    async def _withdraw(self, key: bytes, judged: bytes, others: _Others, objection: _Objection, time: int) -> None:
+    async def _withdraw(
+        self, key: bytes, judged_data: bytes, others: _Others, objection: _Objection, time: int
+    ) -> None:
         """Remove the local record if the evidence allows it. Anti-entropy then brings that of the other owners.
 
         The caller has found a version that `others` lack. Every other owner that is not away must have answered or be
@@ -287,7 +286,7 @@ class ReturnReview:
         written. The record is removed only if all confirm, if the version is harmful, or if it is void and at least
         one confirms. Unless all confirm, the store is set aside first.
 
-        judged: the encoded record that the objection is about. If it has changed since, it is reviewed again.
+        judged_data: the encoded record that the objection is about. If it has changed, it is reviewed again.
         time: the hybrid time of the version in question.
         """
         if others.silent:
@@ -297,8 +296,9 @@ class ReturnReview:
         is_confirmed = not others.failures and confirming == others.replied
         if not (is_confirmed or objection.is_harmful or (objection.is_void and confirming)):
             return
-        is_locked = any(version.lock.is_set for version in stored_record(judged).versions)
+        is_locked = any(version.lock.is_set for version in stored_record(judged_data).versions)
         is_certain = is_confirmed and not objection.is_unsure and not self._may_have_forked
+        # In doubt, a version under Object Lock stays: the bucket's record may be the one that is wrong.
         if is_locked and objection.reason == BUCKET_DELETED and not is_certain:
             return
         if not is_confirmed or objection.is_unsure or self._services.disk.is_rolled_back:
@@ -306,19 +306,26 @@ class ReturnReview:
             await self._services.set_aside()
             self._services.disk.loss.has_unsure_removals |= not is_confirmed
         if not others.failures:
-            # This node may have acknowledged what the version replaced, and must not be needed for that any more.
+            # This node may have acknowledged the previous version. A quorum read makes sure that enough other owners
+            # have that one before the record is removed here.
             await self._services.records.read(key, self._services.buckets.own_quorum)
-        if self._store.latest_record(key) != judged:
+        if self._store.latest_record(key) != judged_data:
             # A node that reviews a rolled-back disk takes writes meanwhile.
             await self._review(key)
             return
         if not objection.is_void:
-            self._keep_version(key, judged)
+            self._keep_version(key, judged_data)
         await self._store.put_record(key, b"")
         log.warning("record.withdrawn", key=file_key(key).decode(errors="replace"), reason=objection.reason)
 
     async def _objection(self, key: bytes, version: Version, own: Record, others: _Others) -> _Objection | None:
         """Return why a version that only this node has must not come back, None if it may. Raises DynafsError.
+
+        The reasons are checked in this order:
+        1. Its bucket was deleted, and perhaps created again. A plain tombstone (`is_reapable`) may stay in that case.
+        2. It was written without a history, although its bucket had turned on versioning.
+        3. It is a conditional write, and this node no longer owns the file.
+        4. Its chunks are gone, or the other nodes have no room for them.
 
         own: this node's record before the review.
         """
@@ -329,7 +336,8 @@ class ReturnReview:
         if name.file.bucket and name.file.bucket not in SYSTEM_BUCKETS:
             if (bucket := await self._bucket(name.file.bucket)) is None:
                 return None  # like a recovery, keep the files of a bucket whose record is lost
-            if not bucket.is_file:
+            is_bucket_deleted = not bucket.is_file
+            if is_bucket_deleted:
                 return None if is_reapable(version) else _Objection(BUCKET_DELETED, is_void=True)
             state = buckets.state_of(bucket)
             may_hide_writes = buckets.quorum(state.policy).may_hide_writes(buckets.own_quorum, self._cluster.view.n)
@@ -339,21 +347,28 @@ class ReturnReview:
                 return None if is_reapable(version) else objection
             if may_hide_writes:
                 return None
-            # The floor is the time from which the bucket keeps history, and this node's clock may have been behind it.
-            # But if an owner has lost its disk, the version may be a good one, so no margin is added.
-            is_owner_refilling = others.failures != others.silent
-            margin = 0 if is_owner_refilling else hybrid_time(skew_ms)
-            is_late = version.stamp.time + margin > state.versioning.floor
-            if state.versioning.is_versioned and version.history is None and not name.is_row and is_late:
-                has_history = theirs is not None and theirs.history is not None
-                return _Objection("its bucket keeps history now", is_harmful=has_history)
+            lacks_history = state.versioning.is_versioned and version.history is None and not name.is_row
+            if lacks_history and self._may_be_after(version, state.versioning.floor, others):
+                would_replace_history = theirs is not None and theirs.history is not None
+                return _Objection("its bucket keeps history now", is_harmful=would_replace_history)
         if self._may_have_forked and theirs and version.lock.is_set and version.internal_id == theirs.internal_id:
-            return None  # it replaces no other version, and theirs may lack its lock
-        if version.lineage is not None and self._cluster.me not in self._cluster.owners(file_hash(key)):
-            # An owner has refilled without this node, perhaps, and lost the promise that the write relied on.
+            return None  # both sides have the same version, and their copy may lack its Object Lock
+        is_conditional = version.lineage is not None
+        if is_conditional and self._cluster.me not in self._cluster.owners(file_hash(key)):
+            # An owner may have refilled its disk without this node, and lost the Paxos promise behind the write.
             is_overtaken = theirs is not None and not covers(own.context, theirs.stamp)
             return _Objection("its condition may no longer hold", is_harmful=is_overtaken)
         return await self._objection_to_chunks(key, version, others)
+
+    def _may_be_after(self, version: Version, floor: int, others: _Others) -> bool:
+        """Return whether a version may be later than `floor`, the hybrid time from which its bucket keeps history.
+
+        This node's clock may have been behind, so a margin is added. It is left out if an owner has lost its disk,
+        because the version may then be a good one.
+        """
+        is_owner_refilling = others.failures != others.silent
+        margin = 0 if is_owner_refilling else hybrid_time(self._services.max_clock_skew_ms)
+        return version.stamp.time + margin > floor
 
     async def _objection_to_chunks(self, key: bytes, version: Version, others: _Others) -> _Objection | None:
         """Protect a version's chunks from garbage collection. Return an objection if they are gone or do not fit."""

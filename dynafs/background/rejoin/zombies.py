@@ -6,11 +6,15 @@ period. The "sweep" removes the zombies before the node answers reads again.
 Problem: repair would spread a zombie again. But a file that the other owners lack may also be the last copy of a
 confirmed write, so the disk cannot simply be emptied.
 
-Rule: every node stores the stamp of the newest tombstone that it has reaped. A newer version is no zombie, since its
-tombstone would still exist. An older one is if an owner with an intact disk knows neither it nor an earlier version,
-and no such owner holds it. A full disk accepts tombstones but no files, so it is evidence only if all other owners are
-intact. An owner that has lost its disk since the snapshot was taken is no evidence at all. Without evidence, everything
-stays. The whole store is set aside before the first removal. Delete markers and noncurrent versions count as files.
+Rule: every node stores the time of the newest tombstone that it has reaped (`reaped_ms`). A version is a zombie only if
+all of the following hold. Delete markers and noncurrent versions are judged like files.
+1. It is no newer than that time. The tombstone of a newer version would still exist.
+2. No "intact" owner holds it. An owner is intact unless it is itself refilling a disk or returning to the cluster.
+3. At least one intact owner gives evidence of a delete: it knows neither this version nor an earlier one.
+
+An owner that has lost its disk since the snapshot gives no evidence. An owner with a full disk accepts tombstones but
+no files, so it gives evidence only if all other owners are intact. Before the first removal, the store is "set aside":
+a copy is kept that an operator can export.
 
 Tested by the scenarios in `sim.scenarios.rollback`, and with real nodes in `tests/recovery`.
 """
@@ -78,7 +82,7 @@ class ZombieSweep:
 
     @property
     def _reapable_ms(self) -> int:
-        """The newest tombstone that a node may have reaped while it kept no record of that."""
+        """The time up to which tombstones are old enough to be reaped. It stands in for an unknown `reaped_ms`."""
         return self._clock.wall_ms() - int(1000 * self._grace_s)
 
     async def start_recording(self) -> None:
@@ -89,20 +93,23 @@ class ZombieSweep:
     async def run(self) -> None:
         """Remove the zombies among the records that differ at an intact owner.
 
-        Every peer in `Cluster.witnesses` must answer. Raises DynafsError; the next call resumes.
+        All "witnesses" must answer: the other members, except those that are marked out and share no partition with
+        this node. Raises DynafsError; the next call resumes.
         """
         # A disk that was set up without the others has their ring to learn first.
         if not set(await self._rescue.checked_peers()).issuperset(self._cluster.witnesses):
             raise ReplicaIncomplete(self._cluster.witnesses)
         intact, reaped_ms = await self._survey()
         if not await lost_in_fork(self._cluster, self._disk, self._cluster.witnesses):
-            # The sweep may take long, and writes at all owners need this one.
+            # Too few disks were lost for version histories to diverge. Say so before the sweep, which may take long,
+            # because writes that need all owners depend on this node.
             self._rule_out_forks()
         if intact:
             await self._unconfirmed.run(list(intact), partial(self._sweep, intact, reaped_ms))
         if (state := self._cluster.view.state).has_wire_7 or state.has_history:
-            # This node may have been out, and the disk may hold again what its return has withdrawn. Or it has written
-            # files without knowing that their bucket keeps history.
+            # Since wire version 7, this node may have been marked out and have returned. The snapshot may then hold
+            # failed writes that its return had removed. And if any bucket keeps history, the node may have written
+            # files without knowing that. The review deals with both.
             await self._review()
         await self._disk.note_swept()
         self._unconfirmed = self._new_search()

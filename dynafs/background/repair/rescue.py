@@ -3,15 +3,16 @@
 To "set the store aside" is to keep a copy of it in a folder of its own, from which `dynafs storage export` can recover
 the files.
 
-Problem: a node outside the ring hands its data over and removes it, or it could not join again. But the owners refuse
-or ignore what they take for deleted, which may be what an operator has started the machine for. And until it has heard
-from a peer, the node does not even know that it is out.
+Problem: a node that was removed from the ring hands its data over to the owners and then erases it, or it could not
+join again. But the owners refuse or ignore files that they take for deleted, and an operator may have started the old
+machine precisely to recover those. Until it has heard from a peer, the node does not even know that it was removed.
 
-Rule: a node removes no copy on the word of a peer whose ring it has not seen since its start. Outside the ring, it sets
-its whole store aside before the first removal, in a folder that an export includes. A node that has watched the ring
-change without it is up to date, so it does that only if an owner refuses a file. Until all records are handed over,
-that can still happen, and no chunk is collected. An old disk whose name is still in the ring catches up as that member,
-so it is set aside before that; an export of the member leaves this folder out.
+Rule: a node removes no copy on the word of a peer whose ring it has not seen since its start. Beyond that:
+- A node that was removed while it was absent sets its store aside before it erases anything.
+- A node that has watched its own removal is up to date, so it sets its store aside only if an owner refuses a file.
+- Neither collects chunks until all its records are handed over, because an owner may still refuse one.
+- An old disk of a node that is still a member is set aside before it catches up. An export of that member leaves this
+  folder out, whereas an export of a removed node includes its folder.
 
 Alternatives: leaving refused records in place would need an exception in every job, and again after a rejoin.
 
@@ -32,7 +33,8 @@ from dynafs.ring.transition import RingState
 
 log = get_logger()
 
-#: The highest epoch at the time when the store was set aside. Joining again takes a higher one.
+#: The highest ring epoch when the store was set aside. Joining again raises the epoch, so a node that is removed a
+#: second time sets its store aside again.
 KEPT_FACT = "kept_at_epoch"
 _WORK = "set its old data aside"
 
@@ -81,7 +83,8 @@ class RescueGuard:
 
     async def may_collect(self) -> bool:
         """Return whether a chunk that no member uses may be removed. Raises StoreError."""
-        # A member with lost writes refuses its own scan, but a scan asks no former member.
+        # While the alarm about lost writes is open, a member blocks garbage collection by refusing its scan for used
+        # chunks. That scan asks no former member, so a former member checks its alarm here.
         if not self._cluster.is_member and (self._lost_writes.is_open or (await self._store.scan_records(b"", 1)).rows):
             return False
         await self.before_removal()

@@ -1,17 +1,16 @@
 """Resync: a node with an empty disk, or with new partitions, fetches its records, chunks and fragments.
 
-The scrub and the conversion sort their chunks by segment and offset (`background/repair/disk_order.py`). A refill or a
-ring change does the same with the positions at its sources (`background/resync/fetch_queue.py`): it fetches a few
-chunks while it compares, the rest in runs of neighbours, and then compares again. A long list is sorted in a temporary
-file beside the segments (`storage/sorter.py`), which takes about 60 bytes per chunk and source.
+Three modules restore a lost disk:
+- `bulk_refill` starts at once, and fetches the records and then the chunks. It is fast, but may miss something.
+- `refill` waits until all requests from before the loss have ended, and then pulls the records that still differ.
+  Until then the node refuses reads, because it may have acknowledged writes that it no longer has.
+- `fragment_refill` rebuilds the node's erasure-coded fragments, with the same wait.
 
-A node with an empty disk counts as another writer of versions. It refuses reads until `background/resync/refill.py` has
-pulled the records of its peers, because it may have confirmed writes that it no longer has. That pull must wait until
-older requests have ended. Meanwhile `background/resync/bulk_refill.py` fetches the records and then the chunks, so the
-pull only copies the leaves that still differ. Reads wait for it, so it does not queue in the window. Fragments of an
-erasure code are rebuilt by `background/resync/fragment_refill.py`, with the same wait.
-
-Records are streamed in key order (`background/resync/bulk_copy.py`), also by a new owner that lacks a thousand or more.
-Those that the node does not have are verified and written in batches, without a look-up or a merge. A former owner
-compares a page of records with all owners at once, and needs hints only for those that differ.
+The other modules do the copying, both for a lost disk and for a ring change:
+- `tree_pull` compares Merkle trees with peers, and fetches the records and chunks that are missing.
+- `record_stream` copies records from one peer in bulk, which is faster when most are missing.
+- `bulk_copy` divides such a copy among several peers.
+- `fill` finds missing fragments, and copies or rebuilds them.
+- `fetch_queue` sorts missing chunks and fragments by their position on the sender's disk, to save seeks. A long queue
+  is sorted in a temporary file (`storage/sorter.py`), which takes about 60 bytes per chunk and sender.
 """

@@ -1,13 +1,14 @@
 """The fetch queue: the chunks or fragments that a pull lacks, in the order of their sources' disks.
 
 A "piece" is a chunk or an erasure-coded fragment, and a "source" is a peer that has it. A "run" is a batch of pieces
-that follow each other on a source's disk. The queue serves `tree_pull` and `fill`.
+that follow each other on a source's disk. A "pull" (`tree_pull` or `fill`) lists its sources' pieces to find those
+that are missing here. It calls `split` and `add` for each batch that it finds, and `drain` at the end.
 
 Problem: a pull finds pieces in the order of their hashes, in which each costs a hard disk a seek.
 
 Rule: the pull asks its sources where the pieces are, and sorts them by that. When the listing has ended, each source
 sends runs of neighbours, and skips what another one has sent. A few pieces are fetched as they are found, so a small
-pull needs no queue, and a long listing is no standstill.
+pull needs no queue, and data already moves during a long listing.
 
 Nothing relies on the queue: the pull then lists again, and fetches what is still missing. So positions may be outdated
 or unknown, and the queue may lose pieces to a failed source, a full disk or a restart.
@@ -38,11 +39,12 @@ from dynafs.ring.fragments import Place
 from dynafs.wire.messages.bulk import ROWS_MAX
 from dynafs.wire.messages.chunks import NOWHERE, LocateChunks, PieceRange, PrefetchChunks
 
-#: In each such interval, a page of pieces is fetched as they are found.
+#: In each such interval, up to PAGE_CHUNKS pieces are fetched directly instead of being queued.
 DIRECT_INTERVAL_S = 5.0
-#: A run ends at this size, or with a page. A seek adds less than a tenth to its time.
+#: A run ends at this size, or at PAGE_CHUNKS pieces. A seek adds less than a tenth to its time.
 RUN_BYTES = 16 << 20
-#: segment, offset and size at the source, and the id here; the note follows
+#: A queued piece, as bytes that sort in disk order: its segment, offset and size at the source, and `Wanted.piece_id`.
+#: `Wanted.note` is appended.
 _ROW = struct.Struct(">QQI32s")
 
 
@@ -56,7 +58,7 @@ class Wanted(NamedTuple):
     note: bytes = b""
 
 
-#: Takes a source, a run of its pieces, the part of the job's progress for each, and the turn for `Window.run`.
+#: Fetches a run. It takes the source, the run, the job's progress for each piece, and the source's lock `turn`.
 Fetch = Callable[[str, Sequence[Wanted], float, asyncio.Lock], Awaitable[object]]
 #: Takes a source and one of its pieces, and returns what fetching that will read.
 Reads = Callable[[str, Wanted], Iterable[Place]]
@@ -89,10 +91,13 @@ class FetchQueue:
         self._window = window
         self._view = cluster.view
         self._sources: dict[str, _Source] = {}
+        #: the pieces that a worker has claimed, which the other workers skip
         self._fetching: set[bytes] = set()
+        #: how many more pieces may be fetched directly, and the loop time at which that allowance was last renewed
         self._direct_left = 0
         self._renewed_s = -math.inf
         self.count = 0
+        #: the job's progress for all queued pieces together
         self._progress = 0.0
 
     def split(self, count: int, part: float) -> int:

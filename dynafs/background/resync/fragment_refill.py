@@ -7,9 +7,12 @@ Problem: an acknowledged stripe is complete, so fragments go missing only by dam
 ones, so no comparison of hash trees shows it.
 
 Rule: the node fills all its slots (`fill`) after each start, which covers a restored index and a lost segment, and
-repeats that for every partition until it is complete. After the loss or rollback of a disk, a fill counts only if it
-began when no write could still count a reply of the old disk; an earlier one does most of the work. Until then the node
-reports that it is refilling. Between fills, the job replaces fragments that reads or compaction have quarantined.
+repeats that for every partition until it is complete. Between fills, the job replaces fragments that reads or
+compaction have quarantined.
+
+After the loss or rollback of a disk, a write that the old disk acknowledged may still be in progress, and a fill could
+miss its stripe. So a fill "counts" only if it began after all such writes have timed out. The node still runs one at
+once, which does most of the work, and reports that it is refilling until a fill that counts is complete.
 """
 
 from dynafs.background.repair.transfer import Transfers
@@ -22,7 +25,7 @@ from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
 
-#: The generation of the disk whose fragments were last refilled.
+#: The id (generation) of the data directory whose fragments were last refilled.
 REFILLED_FACT = "fragments_refilled"
 
 
@@ -46,6 +49,7 @@ class FragmentRefill:
         self._scrubber = scrubber
         self._settings = settings
         self.job = jobs.add("fragments", self._run, None, UNLIMITED)
+        #: whether a disk was lost and its fragments are not all restored yet
         self._is_lost = disk.is_lost and store.fact(REFILLED_FACT) != disk.generation.encode()
         self._begin()
         disk.observe(self._on_loss)
@@ -107,7 +111,7 @@ class FragmentRefill:
         cluster = self._cluster
         began_s = self._cluster.loop.time()
         if self._is_lost:
-            # The slots may be other ones by now.
+            # Learn the current ring, which may assign other slots to this node.
             await cluster.catch_up([node for node in cluster.others if cluster.is_up(node)])
         view = cluster.view
         own = [partition for partition in self._unfilled if cluster.me in view.holders_of(partition)]

@@ -3,11 +3,12 @@
 This module has both ends: `copy` requests pages of records, and `serve` answers. A request selects records by a bit map
 with one bit for each Merkle tree leaf, that is, for each small range of key hashes.
 
-In a large cluster, two nodes share few of their partitions. The peer then looks the records up through its tree, or a
-single new disk would make every node read all that it has. It does the same if only a few leaves are wanted.
+The sender normally scans all its records in key order. If the receiver wants only a small part of them, the sender
+finds their keys in its tree instead, and sends them in tree order. That is usual in a large cluster, where two nodes
+share few partitions, and where a single new disk would otherwise make every node read all that it has.
 
-One scan of the receiver's index shows which keys of a page are new. These records are written together, without a
-look-up or a merge.
+One scan of the receiver's index shows which keys of a page are new. These records are "adopted": written together,
+without a look-up or a merge.
 """
 
 import asyncio
@@ -108,13 +109,13 @@ class RecordStream:
         writes: _Writes = []
         try:
             while after is not None:
-                earlier = len(writes)
+                previous_count = len(writes)
                 fetch = partial(self._fetch, node, after, last, leaves, writes, job, on_reply)
                 after = await self._window.call(job, fetch, PAGE_SIZE_BYTES_MAX)
-                due_writes = writes if after is None else writes[:earlier]
+                due_writes = writes if after is None else writes[:previous_count]
                 for write in due_writes:
                     await write
-                del writes[:earlier]
+                del writes[:previous_count]
         except BaseException:
             for write in writes:
                 write.add_done_callback(note_failure)
@@ -136,21 +137,24 @@ class RecordStream:
         if on_reply is not None:
             await on_reply(node, answer.message)
         rows = reply_rows(answer.body, "key and record")
-        following = answer.message.after
+        next_position = answer.message.after
         if last is not None:
             rows = [row for row in rows if row[0] <= last]
-            if following is not None and following >= last:
-                following = None
+            if next_position is not None and next_position >= last:
+                next_position = None
         if rows:
             await self._merge_page(node, rows, writes)
         if job is not None:
             job.count_moved(len(answer.body))
             job.progress.advance(len(rows))
             job.status.mended += len(rows)
-        return following
+        return next_position
 
     async def _merge_page(self, node: str, rows: Sequence[_Row], writes: _Writes) -> None:
-        """Store the new records of a page in batches, and merge the others one by one."""
+        """Store the new records of a page in batches, and merge the others one by one.
+
+        `check_in` raises if the cluster has marked the sender out meanwhile, since its records then cannot be trusted.
+        """
         async with self._store.watch_keys([key for key, _ in rows]) as existing_keys:
             for start in range(0, len(rows), ADOPTED_RECORDS):
                 batch = rows[start : start + ADOPTED_RECORDS]
@@ -173,7 +177,8 @@ class RecordStream:
                 if data != self._store.read_record(key) and (write := merge_pulled(self._merge, node, key, data)):
                     writes.append(write)
             except DynafsError as error:
-                # The others are still tried: each one that a promise blocks starts its decision.
+                # Try the rest anyway. If an unfinished conditional write blocks a record, the attempt to merge it
+                # starts the Paxos round that settles that write.
                 refusal = error
         if refusal is not None:
             raise refusal
@@ -183,6 +188,8 @@ class RecordStream:
         leaves = request.leaves
         if len(leaves) not in (0, LEAF_COUNT // 8):
             raise RequestInvalid("leaves", f"must be empty, or have a bit for each of {LEAF_COUNT} leaves")
+        # Every reply also carries what `refill` needs: whether this node remembers another disk (generation) of the
+        # peer, this node's own generation, and a cluster-wide default that an empty disk has to learn.
         knows_other = await self._disk.note_generation(peer, request.generation)
         disk_fields = self._disk.generation, self._disk.heals_by_default
         if peer not in self._cluster.view.nodes or (leaves and not any(leaves)):

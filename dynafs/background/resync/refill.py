@@ -3,18 +3,22 @@
 Problem: a node that acknowledged writes and then lost its disk would answer that they do not exist. Together with one
 stale owner, that is a read quorum.
 
-Rule: an empty data directory is a new generation of its node. The node accepts writes as soon as it has the current
-ring, which it asks its peers for. It rejects reads of a partition until it has pulled the records of every other owner
-of that partition. Each peer stores the generation under which it first saw a node. If a peer has another generation
-for this node, the disk was lost, and the node first waits until every operation that may have counted a reply from its
-earlier generation is over, by the longest timeout that it has heard of when it turns to a peer. If no peer has one, the
-cluster is new, and `membership.founding` decides whether the node waits for members that have not started yet.
+Rule: the node accepts writes as soon as it has the current ring, but rejects reads of a partition until it has pulled
+the records of every other owner of that partition.
 
-After a loss, `bulk_refill` fetches most records during that wait, so the node then pulls only the leaves in which the
-tree of a peer differs from its own.
+Each new data directory has an id, its "generation", and peers store the first generation that they see of a node.
+`DiskHistory` keeps what is known about this node's disk. While it says `must_refill`, these are the cases:
+- The node is new: no peer remembers another generation. It pulls at once, and `Founding` decides whether it waits for
+  members that have not started yet.
+- `is_lost`: the node had an earlier disk. It first waits until every operation that may have counted a reply from that
+  disk has timed out, by the longest timeout that it has heard of. `BulkRefill` fetches most records meanwhile, so the
+  node then pulls only the Merkle tree leaves that still differ.
+- `is_rolled_back`: the disk was restored from a snapshot, and also counts as lost. It keeps its records, which may be
+  the last copies. But before the pull, a "sweep" removes the "zombies", the files that were deleted since.
+- `is_unchecked_copy`: the directory is a copy, and the node waits until its peers have told whether it is outdated.
 
-A disk that has gone back in time is refilled like a lost one. It keeps its records, which may be the last copies,
-except for those of files that were deleted since (`zombies`).
+After a loss, the refill ends when the node has pulled from all "witnesses". Those are all other members, except any
+that the cluster has marked out and that share no partition with this node.
 
 Alternatives: refilling on demand cannot work, since the node does not know what is missing. Riak and Swift count the
 fresh disk as an owner at once and accept the risk. Two disks lost at the same time with W = 2 lose data in any design;
@@ -80,11 +84,13 @@ class Refill:
         self._disk = disk
         self._consensus = consensus
         self._bulk = bulk
+        #: tells the status whether the refill is advancing or keeps failing
         self._headway = bulk.job.progress.headway
         self._note_loss = note_loss
         self._zombies = zombies
         self._founding = founding
         disk.observe(self._restart)
+        #: whether this node starts a new cluster by itself, and so has nobody to pull from
         self._founds_alone = disk.is_blank and not cluster.others and not founding.has_unknown_peers
         if self._founds_alone:
             disk.note_no_peers()
@@ -98,8 +104,7 @@ class Refill:
         dispatcher.register(PullRecords, lambda peer, request, _body: self._bulk.records.serve(peer, request))
 
     def start(self) -> None:
-        """Refill in the background if needed. From then on, exchange generations with peers that do not have ours
-        yet: those that were away, and those that join later."""
+        """Start the task that refills if needed, and then exchanges generations with peers that return or join."""
         self._task = supervised("refill", self._work)
 
     def _restart(self) -> None:
@@ -119,6 +124,7 @@ class Refill:
             await self._run()
             self._headway.clear()
         while True:
+            # A later sweep at a peer needs to know up to which time this node has removed tombstones.
             await self._try(self._zombies.start_recording())
             await self._exchange_generations()
             await asyncio.sleep(RETRY_S_MAX)
@@ -210,7 +216,8 @@ class Refill:
             if self.on_doubtful_chunks is not None and self._may_have_lost_chunks():
                 await self.on_doubtful_chunks()
         elif self._cluster.is_member and self._cluster.view.ring.epoch == 1:
-            # Reaping needs every member, so none precedes a founder's first disk.
+            # This node is one of the cluster's first members. Removing (reaping) a tombstone needs every member, so no
+            # tombstone can have been reaped yet.
             await self._disk.note_reaped(0)
         was_rolled_back = self._disk.is_rolled_back
         await self._disk.complete()
@@ -223,13 +230,15 @@ class Refill:
         """Return whether to search for chunks that no node has any more.
 
         The search reads the records of the whole cluster, so it is skipped for one replaced disk among intact ones.
+        A loss `is_shared` if a peer lacked data at the same time, and `n` is the number of replicas.
         """
         return self._disk.is_rolled_back or self._disk.loss.is_shared or self._cluster.view.n == 1
 
     async def _pull(self, node: str) -> None:
+        """Copy a peer's records: those that differ after a loss, and otherwise all."""
         leaves = await self._wanted_leaves(node) if self._disk.is_lost else b""
         await self._bulk.records.copy(node, leaves, on_reply=self._on_reply)
-        # This commit also makes the records durable that the trees have shown before their sync.
+        # The comparison may have skipped records that were here but not yet synced. This commit syncs them too.
         await self._disk.note_pulled(node)
 
     async def _wanted_leaves(self, node: str) -> bytes:
@@ -247,7 +256,10 @@ class Refill:
         return (unshared_bits | int.from_bytes(differing, "little")).to_bytes(len(differing), "little")
 
     async def _on_reply(self, node: str, reply: PulledRecords) -> None:
+        """Note what a page of pulled records tells about the peer and the cluster."""
         await self._note_generations(node, reply)
+        # Clusters founded by older releases do not mark failed members out by default. An empty disk does not know
+        # which kind of cluster it is in, and learns it here.
         if not reply.heals_by_default:
             self._disk.note_older_cluster()
         self._answered[node] = None

@@ -35,7 +35,7 @@ from dynafs.wire.records import record_digest
 
 #: If about this many records are missing, and more than are here, they are streamed.
 STREAMED_MIN = 1000
-#: Written for its sync alone.
+#: A dummy value in the store. Writing it forces a sync of all earlier writes.
 SYNC_FACT = "pull_synced"
 
 
@@ -88,7 +88,11 @@ class TreePull:
         self.errors: dict[str, DynafsError] = {}
 
     async def run(self, kinds: Sequence[str], sources: Mapping[str, Sequence[int]]) -> dict[str, list[int]]:
-        """Pull {source: partitions}; return those that are complete. Raises RingChanged, StoreError."""
+        """Pull what is missing, and return {source: its complete partitions}. Raises RingChanged, StoreError.
+
+        kinds: the trees to compare, "records" or "chunks" or both.
+        sources: {source: the partitions to pull from it}.
+        """
         self._failed = {node: set() for node in sources}
         for kind in kinds:
             asked = {node: partitions for node, partitions in sources.items() if node not in self.errors}
@@ -97,7 +101,9 @@ class TreePull:
             if kind == "records":
                 await self._pull_records(asked)
                 await self._wait_for_sync()
-            elif await self._pull_in_order(asked):
+                continue
+            has_used_queue = await self._pull_in_order(asked)
+            if has_used_queue:
                 await self._trees.in_batches(kind, asked, self._pull_leaves, self._give_up)
         return {
             node: [
@@ -217,7 +223,8 @@ class TreePull:
         except Promised as error:
             if not self._view.state.is_recovery:
                 raise
-            # Only a quorum can lift a promise, and there may be none until the recovery is over.
+            # An unfinished conditional write blocks the record. Only a quorum can settle that write, and there may be
+            # none until the ring has recovered from its lost members.
             self._job.note(error)
             return 0
         self._job.status.mended += 1
@@ -244,7 +251,12 @@ class TreePull:
             available = [(entry, offered[entry.item]) for entry in page if entry.item in offered]
             self._job.progress.advance(part * (len(page) - len(available)))
             moves = (
-                Move(partial(self._take_chunk, node, entry, offer, outcome), offer.size_bytes, offer.memory_bytes, part)
+                Move(
+                    partial(self._take_chunk, node, entry, offer, outcome),
+                    offer.size_bytes,
+                    offer.memory_bytes,
+                    progress=part,
+                )
                 for entry, offer in available
             )
             for index in await self._window.run(self._job, moves, turn):

@@ -1,6 +1,9 @@
 """Counts the files that a wrong clock has dated in the future, so that the status can warn about them.
 
 The record walk calls `begin`, then `count` for each page of records while `is_suspected`, and then `finish`.
+
+The suspicion comes from "stamps", the hybrid logical clock times that order versions. If this node has issued or stored
+a stamp far ahead of its wall clock, then some clock is or was wrong.
 """
 
 from collections.abc import Iterable
@@ -50,17 +53,18 @@ class FutureFiles:
         return self._stamps.is_ahead
 
     def found(self) -> FutureCount:
-        """Return the last count, until the dates have passed."""
+        """Return the result of the last walk, or an empty one once its latest date is no longer in the future."""
         return self._counted if self._counted.modified_ms > self._clock.wall_ms() else FutureCount()
 
     async def begin(self) -> None:
-        """Begin a count. Raises StoreError."""
+        """Reset the count, and rewind this node's stamps if a wrong clock has left them ahead. Raises StoreError."""
         self._counting = FutureCount()
         await self._stamps.rewind()
         await self.notice_jump()
 
     async def notice_jump(self) -> None:
         """Check for a clock jump. Call it before storing a time, which would hide the jump after a restart."""
+        # Reading the steady time checks the clock for a jump. The time itself is not needed.
         await self._peers.steady_ms()
 
     @property
@@ -79,6 +83,7 @@ class FutureFiles:
                     self._add(FileName.from_key(key), newest.modified_ms)
 
     def _add(self, name: FileName, modified_ms: int) -> None:
+        # Only users' files count: not the records of buckets, of the system, or of noncurrent versions (rows).
         if name.bucket and name.bucket not in SYSTEM_BUCKETS and not name.is_row:
             before = self._counting
             latest_ms, latest_name = max((before.modified_ms, before.name), (modified_ms, sendable(str(name))))

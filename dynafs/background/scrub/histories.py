@@ -8,7 +8,10 @@ that their head does not count are invisible, and can be neither read nor remove
 
 Rule: the job `recount` lists heads and rows side by side. Where they disagree, it reads that file again, which takes a
 request to every node, and corrects the head if that has not changed meanwhile. The newest surviving version becomes
-current, and none is removed. It runs after a ring recovery, after a fork (`replica.forked_heads`), and on request.
+current, and none is removed. It runs after a ring recovery, after a fork, and on request.
+
+A "fork" happens when most owners lose their disks and write a new head without knowing the old one. While forks are
+expected, `ForkedHeads` saves the losing head as a row on this node. The job sends such rows to their owners first.
 """
 
 import asyncio
@@ -69,6 +72,7 @@ class HistoryRepair:
         self._disk = disk
         self._forked = forked
         self._store = store
+        #: counts the requests for a run, so that a run can tell whether another one was requested meanwhile
         self._requests = 0
         self.job = jobs.add("recount", self._recount_all, None)
         forked.on_kept = self._run_again
@@ -95,6 +99,7 @@ class HistoryRepair:
         """Check all versioned files. The job stays due if a file was missed, or a new request came meanwhile."""
         requests_at_start = self._requests
         is_complete = True
+        # After a fork, wait until this node has all its records and is back in service.
         if self._forked.are_expected and (not self._disk.is_complete or self._cluster.me in self._cluster.view.away):
             job.run_soon(START_S)
             return
@@ -143,7 +148,8 @@ class HistoryRepair:
         """Yield each file that has rows, or whose head says so, and whether it needs a recount.
 
         This is a merge join of two sorted listings of (name, version): a bucket's heads and its rows. The name of a row
-        begins with its file's path and a NUL character.
+        begins with its file's path and a NUL character. A `Tally` adds up the rows of one file, and offers a correction
+        if the head disagrees with them.
         """
         async for bucket, record in self._listed(""):
             if not versioning_of(record.metadata).is_versioned:

@@ -2,12 +2,15 @@
 
 Problem: a flipped bit in a chunk that is never read goes unnoticed, and the other copies may decay in the meantime.
 
-Rule: all chunks are read in the order of the disk (`disk_order`) and verified against their ids, at the pace that
-finishes one pass in just under a quarter of `scrub_period_s`, but at least at `RATE_BYTES_PER_S_MIN`, and faster when
-an operator started the scrub. It then rests up to three times as long, so that an idle disk can spin down. A pass that
-lags behind this plan, as on a node that is off at night, doubles its pace for each tenth of the period that it lags.
-The store quarantines a corrupt chunk, and a good copy from another owner replaces it at once. Each run begins with the
-chunks that are still in quarantine.
+Rule: a "pass" reads all chunks in the order of the disk (`disk_order`) and verifies them against their ids. The store
+quarantines a corrupt chunk, and a good copy from another owner replaces it at once. Each run begins with the chunks
+that are still in quarantine.
+
+The pace is chosen as follows:
+- A pass is planned to take just under a quarter of `scrub_period_s`. The job then rests up to three times as long, so
+  that an idle disk can spin down. With a period of 40 days, it reads for 9 days and rests for 27.
+- The pace is at least `RATE_BYTES_PER_S_MIN`. The minimum is higher if an operator started the scrub.
+- A pass may lag behind its plan, as on a node that is off at night. Each tenth of the period of lag doubles the pace.
 
 Tested in the simulator: bits flip at random, and all copies must be good again before any read.
 """
@@ -85,17 +88,18 @@ class Scrubber:
 
     async def _scrub(self, job: Job) -> None:
         """Run or resume one pass over all chunks, and schedule the rest period after it."""
+        # A pass that began late has that much less time left.
         job.backdate(job.schedule.delay_s)
         await self.retry_quarantined(job)
         usages = await segment_usage(self._store, job)
         cursor = _cursor(job)
-        # Plain sizes set the pace: decompressing and hashing take their time, however little is read.
+        # Uncompressed sizes set the pace: decompressing and hashing take their time, however little is read.
         self._total_bytes = sum(usage.stored_bytes + usage.saved_bytes for usage in usages)
         self._done_bytes = 0
         open_ends = {usage.number: usage.size_bytes for usage in usages if usage.is_open}
         # Segments that begin during the listing are only partly in it, so the cursor stays before them.
         last_segment = max((usage.number for usage in usages), default=0)
-        end = (last_segment + 1, 0)
+        cursor_limit = (last_segment + 1, 0)
         with closing(DiskOrder(job, self._store)) as order:
             # This yields only the chunks that a full disk leaves out of the sorted list.
             async for page in order.collect(cursor.is_due, cursor.after_id):
@@ -109,7 +113,7 @@ class Scrubber:
                 for batch in _batches(job, page):
                     await self._check_batch(job, batch)
                     last = (batch[-1].segment, batch[-1].offset)
-                    if cursor.last < last < end:
+                    if cursor.last < last < cursor_limit:
                         await job.save_position(msgspec.msgpack.encode(Cursor(last, open_ends, cursor.after_id)))
         # A pass that clients have slowed down, or that has left damage behind, must not delay the next one.
         took_s = job.schedule.pass_s
@@ -164,6 +168,7 @@ class Scrubber:
 
     async def _rebuild(self, job: Job, chunk_id: bytes) -> None:
         """Replace a corrupt chunk by a good copy: that of another owner, or its own if the error was transient."""
+        # A chunk is stored with a reference, which names an upload that uses it. Any of its references will do.
         reference = next(iter(await self._store.references_to([chunk_id], 1)), None)
         if reference is None:
             return
@@ -177,6 +182,7 @@ class Scrubber:
                 chunk_id, reference.upload_id, reference.key, body, is_verified=True, keeps_release=True
             )
         except DynafsError as error:
+            # A loss that an operator has accepted is no longer an error of the job.
             if not is_accepted(self._store, reference.upload_id):
                 job.note(error)
             return

@@ -1,20 +1,23 @@
 """The walk: a node goes through all its records and repairs what hash trees do not show.
 
-A chunk's "reference" names an upload that uses it, and confirming it protects the chunk from garbage collection. A
-"stray" is a local record that other nodes own. A "note" is an unfinished change to a file's history (`histories`). The
-"sum" of a partition is its hash in the Merkle tree, all zeros if it is empty.
+Problem: Merkle trees compare which records and chunks exist. They do not show whether a chunk is protected from garbage
+collection, whether a tombstone may be removed, or whether a record is stored on a node that does not own it.
 
-Problem: trees compare which records and chunks exist. They do not show whether a chunk has its references, whether a
-tombstone may be removed, or whether a record is stored on a node that does not own it.
+Rule: a node reads its records in key order, a page at a time, so that they share round trips and syncs. It "visits"
+those that need one of the following, and only verifies the checksums of the rest:
+1. A "stray", a record that other nodes own, is handed over to them.
+2. An old tombstone is proposed for removal.
+3. A "note", an unfinished change to a file's version history, is finished.
+4. A file's "references" are confirmed: the owners of its chunks are told that it still uses them, which protects the
+   chunks from garbage collection. An owner that lacks a chunk or an erasure-coded fragment is sent a verified one.
+Only the first owner of a record that is up does steps 2 to 4.
 
-Rule: a node walks its records in key order, a page at a time. It creates hints for records that other nodes own and
-proposes old tombstones for removal. For files of which it is the first owner that is up, it confirms the references at
-the owners of their chunks, and sends a verified copy to owners that lack one; likewise for fragments. It works on many
-files of a page at once, so that they share round trips and syncs. It also finishes the notes of versioned files.
+A routine walk takes two shortcuts, based on the "sum" of each partition: its hash in the tree, all zeros if it is
+empty. It looks for strays only in partitions that are not empty. And if no sum has changed since the last full walk, it
+reads only the "shortlist", the keys that the full walk saved as worth a visit. A requested walk takes no shortcut.
 
-Records that need none of this are dropped where they are read, once their checksum is verified. A routine walk looks
-for strays only in partitions whose tree is not empty, and reads only the `shortlist` of an unchanged store. A requested
-walk relies on no tree.
+The walk has one side task. While a wrong clock is suspected, it passes every record to `FutureFiles`, which counts the
+files that are dated in the future for a warning in the status.
 
 Alternatives: references could have a hash tree of their own. But what matters is that a reference was confirmed
 recently, and a tree would not show that.
@@ -91,9 +94,9 @@ class _Work:
     files: list[tuple[bytes, Version]] = field(default_factory=list)
 
 
-def _is_wanted(view: RingView, strays: frozenset[int], key: bytes, data: bytes) -> bool:
-    """Return whether a record needs a visit. `strays` are the partitions that may have strays."""
-    return may_need_upkeep(data) or (bool(strays) and view.partition_of(file_hash(key)) in strays)
+def _is_wanted(view: RingView, stray_partitions: frozenset[int], key: bytes, data: bytes) -> bool:
+    """Return whether a record needs a visit: it has chunks, a note, a tombstone or damage, or it is a stray."""
+    return may_need_upkeep(data) or (bool(stray_partitions) and view.partition_of(file_hash(key)) in stray_partitions)
 
 
 def _is_any(_key: bytes, _data: bytes) -> bool:
@@ -138,11 +141,14 @@ class RecordWalk:
     ) -> None:
         """Register the job `walk`.
 
+        handoff: hands strays over to their owners.
+        reaper: removes old tombstones.
+        histories: finishes notes.
         check_window: limits concurrent confirmations, separately from transfers, which they must not hold up.
         """
         self._cluster = cluster
         self._store = store
-        self._future = future
+        self._future_files = future
         self._handoff = handoff
         self._reaper = reaper
         self._histories = histories
@@ -154,18 +160,24 @@ class RecordWalk:
         self._check_window = check_window
         self.job = jobs.add("walk", self._walk, interval_s, UNLIMITED, within_s=interval_s)
         self._shortlist = shortlist
-        self._bulk = BulkConfirmation(cluster, check_window, self.job)
+        self._bulk_confirmation = BulkConfirmation(cluster, check_window, self.job)
         #: whether the first walk since the start has left tombstones because a member was down
         self._awaits_members = False
 
     def resume(self, delay_s: float) -> None:
-        """Walk ahead of other jobs after a start, if a walk is due, leaving peers `delay_s` to connect."""
+        """Schedule an early walk after a start, leaving peers `delay_s` to connect.
+
+        That is done if files may be dated in the future, if a walk is due, or if none has ever finished.
+        """
         schedule = self.job.schedule
-        if self._future.is_expected or schedule.is_catching_up or not schedule.entry.finished_ms:
+        if self._future_files.is_expected or schedule.is_catching_up or not schedule.entry.finished_ms:
             self.job.run_soon(delay_s)
 
     def on_peer_up(self) -> None:
-        """Repeat a first walk that came too early. Else a node that starts first each day would keep its tombstones."""
+        """Walk again once all members are up, if the first walk had to leave tombstones because one was down.
+
+        Otherwise, a node that is switched on before the others each day would never remove its tombstones.
+        """
         if self._awaits_members and self._are_all_up():
             self._awaits_members = False
             self.job.run_soon(SOON_S_MAX)
@@ -189,19 +201,21 @@ class RecordWalk:
         view = self._cluster.view
         # An operator expects a whole walk, and under another ring the visited records may have other owners.
         after = b"" if job.is_requested or position.ring_version != view.version else position.after
-        await self._try(self._future.begin())
+        await self._try(self._future_files.begin())
         sums = await self._partition_sums(view)
-        needs_full_walk = job.is_requested or after or self._future.is_suspected or self._with_strays(view, sums)
+        needs_full_walk = job.is_requested or after or self._future_files.is_suspected or self._with_strays(view, sums)
         keys = None if needs_full_walk else self._shortlist.keys(_digest(sums))
         if keys is not None:
             await self._visit_listed(keys)
         else:
             keys = await self._visit_all(after, view.version)
+            # The keys make a valid shortlist only if the walk began at the start and no record changed meanwhile.
             is_complete = not after and sums == await self._partition_sums(view)
             await self._try(self._shortlist.replace(_digest(sums), keys if is_complete else None))
-        await self._future.notice_jump()
+        # Saving progress stores the current time, which would hide a clock jump that has not been noticed yet.
+        await self._future_files.notice_jump()
         await job.save_end()
-        await self._try(self._future.finish())
+        await self._try(self._future_files.finish())
 
     async def _partition_sums(self, view: RingView) -> list[bytes]:
         span = leaves_per_partition(view.partition_count)
@@ -227,11 +241,14 @@ class RecordWalk:
             self.job.progress.advance(len(page))
 
     async def _visit_all(self, start: bytes, ring_version: int) -> list[bytes]:
-        """Read all records after a key. Return the keys for the shortlist, until they are too many."""
+        """Read all records after the key `start`, visit those that need it, and return the keys for a new shortlist.
+
+        Collecting keys stops once there are more than KEYS_MAX, which is too many for a shortlist.
+        """
         job = self.job
         keys: list[bytes] = []
         view = None
-        strays = frozenset[int]()
+        stray_partitions = frozenset[int]()
         job.progress.begin("records", self._store.estimated_rows("records"))
         after: bytes | None = start
         while after is not None:
@@ -239,12 +256,12 @@ class RecordWalk:
             if view is not self._cluster.view:
                 view = self._cluster.view
                 sums = None if job.is_requested else await self._partition_sums(view)
-                strays = self._with_strays(view, sums)
-            is_counting = self._future.is_suspected
-            is_wanted = _is_any if is_counting else partial(_is_wanted, view, strays)
+                stray_partitions = self._with_strays(view, sums)
+            is_counting = self._future_files.is_suspected
+            is_wanted = _is_any if is_counting else partial(_is_wanted, view, stray_partitions)
             page = await self._store.sift_records(after, SIFTED_PAGES * PAGE_RECORDS, is_wanted, PAGE_RECORDS)
             if is_counting:
-                self._future.count(page.rows)
+                self._future_files.count(page.rows)
             if len(keys) <= KEYS_MAX:
                 keys += [key for key, data in page.rows if may_need_upkeep(data)]
             await self._visit(page.rows)
@@ -252,7 +269,7 @@ class RecordWalk:
             job.progress.advance(page.read_count)
             after = page.after
             if after is not None:
-                await self._future.notice_jump()
+                await self._future_files.notice_jump()
                 await job.save_position(msgspec.msgpack.encode(WalkPosition(after, ring_version)))
         return keys
 
@@ -263,16 +280,20 @@ class RecordWalk:
         `TombstoneReaper.reap` gather their own evidence before they remove anything.
         """
         work = self._triage(rows)
+        # Strays that their owners already have can be dropped. The rest get hints, which the handoff job delivers.
         strays = await self._handoff.drop_held(work.strays)
         if len(strays) < len(work.strays):
             self.job.note_repair()
         hints = (self._try(self._handoff.hint_record(key)) for key in strays)
         await gather_bounded(hints, min(len(strays), FILES_AT_ONCE))
         await load_rows(self._store.load_records, work.tombstones)
-        if work.tombstones and not self.job.status.runs and not self._are_all_up():
+        is_first_walk = not self.job.status.runs
+        if work.tombstones and is_first_walk and not self._are_all_up():
             self._awaits_members = True
         await self._try(self._reaper.reap(work.tombstones))
-        keys = sorted(await self._bulk.unsettled(work.files) | work.noted)
+        # Most files are confirmed together in a few requests. Those with many chunks, or that may lack one, are left.
+        unconfirmed_keys = await self._bulk_confirmation.unsettled(work.files)
+        keys = sorted(unconfirmed_keys | work.noted)
         await load_rows(self._store.load_records, keys)
         await gather_bounded(map(self._repair_file, keys), min(len(keys), FILES_AT_ONCE))
 
@@ -356,7 +377,7 @@ class RecordWalk:
         coded = {chunk_id: stripe.lacking for chunk_id, stripe in stripes.items() if stripe.is_decodable}
         send = partial(self._transfers.send_fragments, self.job)
         sends = (
-            Move(partial(send, StoreChunk(chunk_id, upload_id, key), places), size_bytes, 2 * size_bytes)
+            Move(partial(send, StoreChunk(chunk_id, upload_id, key), places), size_bytes, memory_bytes=2 * size_bytes)
             for chunk_id, places in coded.items()
             if places
         )
