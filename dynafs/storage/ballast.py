@@ -1,15 +1,20 @@
 """Reserves disk space in a file, the "ballast", and releases it when the disk is full.
 
-The file contains no data. A "loan" releases most of its space for the duration of one operation.
+It takes space to free space: a delete writes a tombstone, compaction copies chunks, and RocksDB (the index) turns its
+write-ahead log into table files whenever it opens. The node stops uploads before the disk is full, but other programs
+may still fill it. So the node keeps a file without data, whose space it can release in two ways:
 
-Problem: it takes space to free space. A delete writes a tombstone, compaction copies chunks, and RocksDB turns its log
-into tables whenever it opens. Watermarks keep this node from using the last byte, but not other programs.
+- `make_room` shrinks the file by what one write needs. Deleting the whole file would hand all its space to the program
+  that is filling the disk.
+- A "loan" (`lent`) releases most of the file during an operation of unknown size.
 
-Rule: the file shrinks by what such a write needs, and grows back when there is room. Until then the node accepts no new
-contents. A running node never gives up the part that its next start needs. Another program may take whatever is lent,
-so compaction of the index first tries without the part that moving a chunk needs: that frees far more.
+The file grows back when there is room. Until then it is "short", and the node accepts no new contents.
 
-Alternatives: deleting the whole file at once would hand its space to the program that is filling the disk.
+These are the sizes on a disk of at least 128 MiB:
+
+- The full size is the base of 16 MiB, plus about `unflushed_bytes` for the writes that are only in RocksDB's log.
+- 4 MiB of the base (`_start_bytes`) are for the node's next start. A running node never releases them.
+- The headroom of 2 MiB is not part of the file. It is the space that should stay free for small writes.
 """
 
 import os
@@ -73,7 +78,9 @@ class Ballast:
             free_bytes = 0 if was_refused else self._free_bytes()
             spare_bytes = free_bytes - size_bytes - self._headroom_bytes
             if spare_bytes < 0:
-                self._shrink_to(max(self._size_bytes() + spare_bytes, self._start_bytes + self.unflushed_bytes))
+                reduced_bytes = self._size_bytes() + spare_bytes
+                next_start_bytes = self._start_bytes + self.unflushed_bytes
+                self._shrink_to(max(reduced_bytes, next_start_bytes))
                 self._grow_at_s = time.monotonic() + HOLD_S
             elif time.monotonic() >= self._grow_at_s:
                 self._grow(spare_bytes)
@@ -100,20 +107,22 @@ class Ballast:
                 self.make_room()
 
     def lent_if_needed(self, *, was_refused: bool = False) -> AbstractContextManager[None]:
-        """Like `lent`, unless the disk has more free space than the file could add: a loan stops uploads.
+        """Lend space for a compaction of the index, but only if the disk is nearly full, because a loan stops uploads.
 
-        was_refused: the same operation has failed for lack of space. Until then, room for moving a chunk is kept.
+        was_refused: the same operation has already failed for lack of space, so it gets a larger loan.
         """
         with self._lock:
             is_needed = self.is_short or self._free_bytes() < self._size_bytes()
             if not is_needed:
                 return nullcontext()
+            # Another program may take whatever is lent. So the first attempt also holds back room for moving a chunk,
+            # because compacting chunks frees far more space than compacting the index.
             kept_bytes = self._start_bytes if was_refused else 2 * self._start_bytes
             return self._loan(kept_bytes)
 
     @contextmanager
     def flushing(self) -> Iterator[None]:
-        """Note that RocksDB's log is being emptied. Writes in the meantime still count."""
+        """Reset `unflushed_bytes` for a flush of RocksDB in this context. If that fails, add the old amount back."""
         before_bytes = self.unflushed_bytes
         self.unflushed_bytes = 0
         try:
@@ -144,27 +153,29 @@ class Ballast:
     def _grow(self, spare_bytes: int) -> None:
         """Grow the file towards its full size, by at most `spare_bytes`.
 
-        It allocates one step too many and releases that again, which proves that a quota leaves headroom as well.
+        A quota does not show in the free space. To prove that it leaves the headroom free, this allocates the headroom
+        too, and then releases it again.
         """
         step_bytes = self._headroom_bytes
         old_bytes = self._size_bytes()
+        # The full size, with the unflushed bytes rounded down to whole steps.
         wanted_bytes = self._base_bytes + self.unflushed_bytes // step_bytes * step_bytes
-        self.is_short = self.is_short and old_bytes < wanted_bytes
         if old_bytes >= wanted_bytes:
+            self.is_short = False
             return
         allocated_bytes = old_bytes
         limit_bytes = min(wanted_bytes + step_bytes, old_bytes + spare_bytes)
-        can_allocate = True
+        supports_fallocate = True
         try:
             while allocated_bytes < limit_bytes:
                 size_bytes = min(step_bytes, limit_bytes - allocated_bytes)
                 os.posix_fallocate(self._file.fileno(), allocated_bytes, size_bytes)
                 allocated_bytes += size_bytes
         except OSError as error:
-            # A file system that cannot allocate at all must not count as full.
-            can_allocate = error.errno in FULL_ERRNOS
+            # Any error but a lack of space is taken as missing support, which must not make the disk count as full.
+            supports_fallocate = error.errno in FULL_ERRNOS
         kept_bytes = max(old_bytes, allocated_bytes - step_bytes)
-        self.is_short = can_allocate and kept_bytes < wanted_bytes
+        self.is_short = supports_fallocate and kept_bytes < wanted_bytes
         if kept_bytes < wanted_bytes:
             self._grow_at_s = time.monotonic() + HOLD_S
         self._file.truncate(kept_bytes)

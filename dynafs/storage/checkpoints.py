@@ -1,19 +1,22 @@
 """Takes checkpoints: backups of the index, in `checkpoints/TIME-GENERATION/index` of the data directory.
 
-A "table" is one of RocksDB's `.sst` files. The generation is an id that the directory renews after each loss of writes.
-The folder `draft` has a checkpoint that is being written or deleted. For the disk's marks, see `watermarks`.
+Where objects have a single replica, only this node's index knows which chunks make up a file, so it needs a backup.
+RocksDB's own checkpoint is not enough: it consists of hard links, which share every bad sector with the live index.
 
-Problem: with a single copy, only the index knows which chunks make up a file.
+A checkpoint is taken in four steps:
 
-Rule: a checkpoint replaces the previous one only after all its rows were read back. The last one from before a loss
-(an earlier generation) stays for another week, because its successors lack what was lost. Tables are immutable, so
-those that the previous checkpoint has are not copied again.
+- Take a snapshot of the index, with hard links to its tables (RocksDB's immutable `.sst` files).
+- Copy the snapshot into the folder `draft`. Tables that the previous checkpoint has are linked from there instead.
+- Verify the draft by reading all of it, and give it its final name.
+- Rename the previous checkpoint to `draft`, and delete it.
 
-Where the new checkpoint fits instead of the previous one, but not beside it, it first gets hard links to the tables of
-the index, and is verified like any other. Those are then replaced by copies, each in the space that a table of the
-previous one gives up. So there is a complete checkpoint at every moment, and clients cannot take its room.
+If the disk has room for one checkpoint but not for two, the draft "shares" the live index's tables through hard links.
+The last step then "separates" them: it deletes the previous checkpoint table by table, and uses the freed space to
+replace the links by copies. So there is a complete checkpoint at every moment, and clients cannot take its room. Room
+is judged by the soft, hard and reserve marks, three rising limits of disk usage (`watermarks`).
 
-Alternatives: RocksDB's own checkpoint consists of hard links, which share every bad sector with the live index.
+The generation is an id that the data directory renews after each loss of writes. The last checkpoint of an earlier
+generation stays for another week, because later ones lack what was lost.
 """
 
 import filecmp
@@ -37,7 +40,7 @@ from dynafs.storage.listing import files_in
 from dynafs.storage.os_errors import translate
 
 EARLIER_GENERATION_KEPT_MS = 7 * 86_400_000
-#: In a checkpoint of an earlier generation. Its modification time is when that week began.
+#: Marks a checkpoint of an earlier generation. EARLIER_GENERATION_KEPT_MS counts from this file's modification time.
 SUPERSEDED_FILE = "superseded"
 STEP_SIZE_BYTES = 1 << 20
 #: What a row counts for besides its value, so that small rows are paced too.
@@ -115,7 +118,7 @@ class CheckpointWriter:
         #: whether shared tables are being copied, which should neither pause nor stop
         self.is_separating = False
         self._data = directory.pin()
-        self._links = directory.pin(directory.index_home) / SNAPSHOT_FOLDER
+        self._snapshot_folder = directory.pin(directory.index_home) / SNAPSHOT_FOLDER
         self._draft = self._data / CHECKPOINTS_FOLDER / "draft"
         self._remove_drafts()
 
@@ -131,7 +134,7 @@ class CheckpointWriter:
 
     def shared_tables(self) -> list[Path]:
         """Return the tables of the latest checkpoint that are still links to those of the index."""
-        index = self._links.with_name("index")
+        index = self._snapshot_folder.with_name("index")
         return [table for table in _tables(self.latest()) if _is_same(table, index / table.name)]
 
     def take(self, now_ms: int, *, is_urgent: bool = False) -> Generator[int, None, None]:
@@ -152,8 +155,8 @@ class CheckpointWriter:
             usage_max = self._settings.reserve_mark if previous else self._settings.soft_mark
             if self._usage(0) >= usage_max:
                 raise StoreFull(_NO_ROOM)
-            make_durably(self._links)
-            self._snapshot(self._links / "index")
+            make_durably(self._snapshot_folder)
+            self._snapshot(self._snapshot_folder / "index")
             try:
                 yield from self._write_draft(previous, may_reuse=True, is_urgent=is_urgent)
             except StoreCorrupt:
@@ -166,7 +169,7 @@ class CheckpointWriter:
             sync_directory(path.parent)
             if previous is not None:
                 previous.path.rename(self._draft)
-            shutil.rmtree(self._links)
+            shutil.rmtree(self._snapshot_folder)
             yield from self._separate()
             self._prune(Checkpoint(now_ms, generation, path), now_ms)
         except OSError as error:
@@ -185,13 +188,13 @@ class CheckpointWriter:
         for folder in (self._draft.parent, self._draft, target):
             make_durably(folder)
         new = []
-        for file in (self._links / "index").iterdir():
+        for file in (self._snapshot_folder / "index").iterdir():
             is_reused = may_reuse and previous is not None and _reuse(file, previous, target)
             if not is_reused:
                 new.append(file)
-        is_tight = self._check_room(new, previous, is_urgent=is_urgent)
+        must_share = self._check_room(new, previous, is_urgent=is_urgent)
         for file in new:
-            if is_tight and file.suffix == ".sst":
+            if must_share and file.suffix == ".sst":
                 _share(file, target / file.name)
             else:
                 yield from _copy(file, target / file.name)
@@ -207,7 +210,10 @@ class CheckpointWriter:
         return 1 - (usage.free - added_bytes) / max(usage.total, 1)
 
     def _check_room(self, new: list[Path], previous: Checkpoint | None, *, is_urgent: bool) -> bool:
-        """Return whether new files fit only instead of the previous checkpoint's. Raises StoreFull if not even so."""
+        """Return True if the new files fit only once the previous checkpoint is gone, and False if they fit beside it.
+
+        Raises StoreFull if they do not fit either way.
+        """
         settings = self._settings
         sizes = {file: file.stat().st_size for file in new}
         added_bytes = sum(sizes[file] for file in new if file.suffix == ".sst")
@@ -216,7 +222,7 @@ class CheckpointWriter:
         allowed_bytes = URGENT_GROWTH_SHARE * shutil.disk_usage(self._data).total if is_urgent else 0
         if growth_bytes > allowed_bytes and self._usage(growth_bytes) > settings.soft_mark:
             raise StoreFull(_NO_ROOM)
-        # Not even for a while may the copy stop writes that the disk takes now.
+        # Keeping both checkpoints must not push the disk past its next mark, even briefly: that would stop writes.
         next_mark = settings.hard_mark if self._usage(0) < settings.hard_mark else settings.reserve_mark
         return self._usage(sum(sizes.values())) >= next_mark
 
@@ -230,6 +236,8 @@ class CheckpointWriter:
             self.is_separating = True
             make_durably(self._draft)
             former = {table: _own_bytes(table) for table in files_in(self._draft / "index", suffix=".sst")}
+            # How much more the former checkpoint occupies than the remaining copies need. Only about that much is
+            # deleted before each copy, so that clients cannot take the room of the later ones.
             surplus_bytes = sum(former.values()) - sum(table.stat().st_size for table in shared)
             for table in shared:
                 size_bytes = table.stat().st_size
@@ -265,7 +273,7 @@ class CheckpointWriter:
                 shutil.rmtree(self._draft)
 
     def _remove_drafts(self) -> None:
-        for folder in (self._links, self._draft):
+        for folder in (self._snapshot_folder, self._draft):
             shutil.rmtree(folder, ignore_errors=True)
 
     def remove_all(self) -> None:

@@ -5,6 +5,12 @@
 A chunk's "place" is its segment, offset and size. A "reference" says that one upload uses a chunk. Releasing a
 reference queues it for garbage collection, which may then drop it; the chunk goes with its last reference. A damaged
 copy is "quarantined": it stays on the disk, but is not served.
+
+A reference's `since_ms` is normally the time of its last confirmation. Two special values mark it as released: 0 if its
+upload is known to have ended, and GUESSED_MS (1) if the node only suspects that it is unused.
+
+The index is a key-value database, and a "row" is one of its entries. Names such as "chunks" and "node" are its column
+families (`disk.FAMILIES`).
 """
 
 import asyncio
@@ -119,7 +125,7 @@ class AcceptDamage(ChunkWrite):
 
 @dataclass(slots=True)
 class Adopt(ChunkWrite):
-    """Index verified entries of a file that has returned, unless their chunks are here. This ends a quarantine."""
+    """Index the verified chunks of a segment file that was put back, if they are missing or quarantined."""
 
     entries: Sequence[FoundEntry]
 
@@ -137,7 +143,7 @@ class Confirm(ChunkWrite):
     """Create a reference or renew its time. Fails with ChunkMissing if the chunk is not stored here.
 
     keeps_release: a released reference stays released.
-    is_listed: see `Reference.was_listed`.
+    is_listed: it is renewed because a stored version lists the chunk, and not by the upload itself.
     """
 
     upload_id: bytes
@@ -364,8 +370,8 @@ class ChunkBatch:
         ]
 
     def settle(self) -> None:
-        """Add the changes of the chunk tree and of checksums. Call it after the last `fold`."""
-        # Last, so that no other write of the batch meets a chunk that is neither stored nor appended.
+        """Finish the batch: index adopted chunks, and update the Merkle tree and the chunks' block checksums."""
+        # Adoptions come last, because `fold` knows only chunks that are in the index or in `entries`.
         adopted = {chunk_id: candidate for chunk_id, candidate in self._adopted.items() if not self._has(chunk_id)}
         for adopted_entry in adopted.values():
             self._adopt(adopted_entry)
@@ -425,7 +431,8 @@ class ChunkBatch:
         place = self._stored_place(move.chunk_id) or self._index.quarantined(move.chunk_id)
         is_here = move.chunk_id not in self._gone and place == move.place
         if is_here and move.chunk_id not in self.entries:
-            placeholder = Reference(move.chunk_id, bytes(16), b"", 0)
+            # An entry's header names one upload that uses the chunk. Any of them will do.
+            placeholder = Reference(move.chunk_id, upload_id=bytes(16), key=b"", since_ms=0)
             reference = next(self._references_to(move.chunk_id), placeholder)
             entry = PendingAppend(
                 reference.upload_id,
@@ -520,7 +527,8 @@ class ChunkBatch:
 
     def _is_last(self, chunk_id: bytes, upload_id: bytes) -> bool:
         """Return whether no other upload refers to a chunk."""
-        # Later rows first: references are dropped in order, and skipping all dropped ones each time is quadratic.
+        # Search after this upload id first. References are dropped in order, so a scan from the start would step over
+        # all the deleted ones each time, which takes quadratic time.
         others = chain(self._references_to(chunk_id, upload_id), self._references_to(chunk_id))
         return all(reference.upload_id == upload_id for reference in others)
 

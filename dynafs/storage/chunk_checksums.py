@@ -1,16 +1,17 @@
 """Keeps checksums of the blocks of chunks, so that a read neither hashes a chunk again nor needs all of it.
 
-A chunk's id is its hash. A "slice" is SLICE_SIZE_BYTES of a chunk.
+A chunk's id is its hash, but verifying by hash is costly. It takes a third of the time in which a node reads a cached
+chunk and sends it, and it needs the whole chunk, however little a client asks for.
 
-Problem: hashing a chunk takes a third of the time in which a node reads it from the page cache and sends it, and the
-hash can only verify the whole chunk, however little of it a client asks for.
+So a verified chunk is divided into blocks, and the running CRC-32C at the end of each block is kept ("sums"). To verify
+the third to fifth block, a read continues the CRC from the sum after the second, and expects the sum after the fifth.
+If there are no sums, or they do not match, the chunk is hashed. A scrub always hashes.
 
-Rule: the running CRC-32C of a verified chunk is kept for the end of each block, so that one computation verifies any
-run of blocks. A chunk that is larger than a slice gets its checksums when it is stored, in a row of the index. Others
-get them when they are read, in memory. Without checksums, or if one differs, the hash decides. A scrub always hashes.
+A chunk that is larger than a slice (SLICE_SIZE_BYTES) gets its sums when it is stored, and they are kept in the index.
+A smaller chunk gets them when it is read, and only in memory.
 
-Alternatives: checksums in the segments or in the rows of places would change formats that earlier versions read. Those
-ignore these rows, and cannot outdate them, because an id always stands for the same bytes.
+In the index, sums have keys of their own, so that the formats of segments and chunk locations stay readable for earlier
+releases. Such a release ignores the sums. It cannot make them wrong, because an id always stands for the same bytes.
 """
 
 import struct
@@ -26,7 +27,8 @@ from dynafs.storage.disk import Batch, ChunkPlace, Index, NotCached
 
 #: Chunks with checksums in memory, about 450 bytes each; the least recently used one is dropped.
 KNOWN_MAX = 16_384
-#: Blocks per slice in the index. In memory it is per chunk, whatever its size, so that large chunks take no more room.
+#: Sums in the index have this many blocks per slice. Sums in memory have up to this many per chunk, so that a large
+#: chunk takes no more memory than a small one.
 BLOCK_COUNT = 32
 #: Prefix of the index rows with checksums; the chunk's id follows.
 BLOCKS = b"blocks:"

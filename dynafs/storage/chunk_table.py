@@ -61,7 +61,13 @@ LINGER_S_MAX = 0.05
 
 
 class ChunkTable:
-    """Stores chunks and references. A commit lane with its own cached tree sums writes them."""
+    """Queues and commits the writes of chunks and references. Its public attributes do the other work on chunks.
+
+    reader: reads and verifies chunks, and quarantines damaged copies so that they are no longer served.
+    loader: prefetches chunks into the page cache.
+    segments: lets compaction move chunks and free segment files.
+    files: detects segment files that another program has removed, truncated or put back.
+    """
 
     def __init__(
         self,
@@ -86,6 +92,7 @@ class ChunkTable:
             disk.segments, segment_size_bytes_max, last_used_segment(disk), disk.root.reserve_segments
         )
         marks.preallocated_bytes = self._segments.new.unused_bytes
+        #: a cache of the checksums in the Merkle tree of chunks
         self._sums = CachedRows[int](disk.index, SUMS_MAX)
         self._deleted = DeletedChunks(disk.index)
         self.loader = ChunkLoader(disk, self._segments, rows)
@@ -169,7 +176,7 @@ class ChunkTable:
         """Create a reference or renew its time. Fails with ChunkMissing if the chunk is not stored here.
 
         keeps_release: a released reference stays released.
-        is_listed: see `Reference.was_listed`.
+        is_listed: it is renewed because a stored version lists the chunk, and not by the upload itself.
         """
         return self._submit(Confirm(chunk_id, self._loop.create_future(), upload_id, key, keeps_release, is_listed))
 
@@ -275,6 +282,7 @@ class ChunkTable:
         batch.settle()
         changed = batch.changed_places()
         displaced = {chunk_id for chunk_id, before, _ in changed if before is not None}
+        # These contexts update the in-memory counts of deleted, quarantined and damaged chunks along with the index.
         with (
             self._deleted.following(batch.released, batch.renewed | displaced),
             self.segments.quarantine.changing(batch.quarantined),
@@ -343,14 +351,15 @@ class ChunkTable:
             writer.sync()
             self._sync_s = self._monotonic_s() - began_s
         for (chunk_id, entry), place in zip(entries.items(), places, strict=True):
-            # Before the index changes: from then on, the original is dead space.
+            # Verify a moved chunk now. Once the index points to the copy, the original may be freed.
             if is_moved and self._segments.read(place) != entry.body:
                 raise StoreFailed(f"a chunk that was copied to segment {place.segment} reads back wrong")
-            batch.place(chunk_id, ChunkPlace(*place[:3], entry.plain_size_bytes))
+            batch.place(chunk_id, ChunkPlace(place.segment, place.offset, place.size_bytes, entry.plain_size_bytes))
         batch.writes.put("node", indexed_key(writer.number), b"%d" % writer.offset)
         if is_moved and self.segments.is_compressing:
-            # Compression was just tried on these chunks. A sample might still promise savings from their headers.
-            batch.note_sample(writer.number, Sample(writer.offset, 0))
+            # Record that compressing this segment would save nothing, since that was just tried on its chunks. An
+            # estimate from sampling might still promise savings, because the headers compress well.
+            batch.note_sample(writer.number, Sample(end=writer.offset, saving_bytes=0))
 
     def chunk_state(self, chunk_id: bytes) -> str:
         """Return "present", "missing" or "quarantined", according to the index."""

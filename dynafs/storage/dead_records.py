@@ -3,14 +3,14 @@
 This matters because records contain the contents of small files. A "slice" is a key range of about one RocksDB table,
 and a "fact" is a named value that the node stores in its index.
 
-Problem: RocksDB compacts in proportion to what is written. A tombstone is tiny, so the contents that it hides stay.
+RocksDB compacts in proportion to what is written. A delete writes only a tiny tombstone, so the contents that it hides
+stay on the disk. RocksDB's trigger for deleted keys does not help: to RocksDB, a tombstone is an ordinary value until
+dynafs removes it. And compacting all records takes hours on a large index, however little was deleted.
 
-Rule: the size of each replaced record is added to its slice of the keys, and slices are compacted by their dead share.
-The sums are stored in a fact, once per MiB and at the close. They are upper estimates: RocksDB may have compressed or
-dropped some of the rows. A wrong sum costs work or space, never data.
-
-Alternatives: compacting the whole family takes hours on a large index, however little was deleted. RocksDB's own
-trigger counts deletion marks, which come only when the tombstones are removed.
+So this module adds the size of each replaced record to a sum for its slice, and compacts the slices with the highest
+share of dead bytes. The sums are saved in a fact about once per MiB of replaced records, and when the store closes.
+They are upper estimates, since RocksDB may have compressed or dropped some records. A wrong sum costs work or space,
+never data.
 """
 
 import asyncio
@@ -78,14 +78,15 @@ class DeadRecords:
         self.replaced_bytes = 0
         #: called when there is more to free
         self.on_dead: Callable[[], None] = lambda: None
-        self._is_stored = True
-        self._add(self._stored())
+        #: whether the index had readable sums at the start; `_load_ranges` clears it if not
+        self._had_saved_sums = True
+        self._add(self._load_ranges())
 
-    def _stored(self) -> list[DeadRange]:
+    def _load_ranges(self) -> list[DeadRange]:
         """Return the saved ranges. If none can be read, the whole index is one uncounted range."""
         with suppress(StoreError, msgspec.DecodeError):
             return msgspec.msgpack.decode(self._index.get("node", FACT.encode()) or b"", type=list[DeadRange])
-        self._is_stored = False
+        self._had_saved_sums = False
         whole = self._slices.whole
         return [] if whole is None else [DeadRange(whole.first, whole.last, 0, is_uncounted=True)]
 
@@ -115,9 +116,10 @@ class DeadRecords:
             self._put_fact(FACT, data).add_done_callback(lambda done: done.cancelled() or done.exception())
 
     def close(self) -> None:
-        """Queue the last write. Without any, the next start would take the tables for uncounted."""
+        """Save the sums, even empty ones. If it found none, the next start would treat the whole index as uncounted."""
         self._update()
-        if not self._is_stored and self._slices.whole is not None:
+        if not self._had_saved_sums and self._slices.whole is not None:
+            # Make `save` write even if no record was replaced.
             self._unsaved_bytes += 1
         self.save()
 
@@ -179,6 +181,7 @@ class DeadRecords:
         """
         if not (due := self._due(share_min)):
             return None
+        # Start with the worst slice, and extend the range over neighbours that are due as well.
         low = high = max(due, key=self._share)
         while high - low + 1 < slices_max and not due.isdisjoint((low - 1, high + 1)):
             if high + 1 in due:
@@ -198,6 +201,7 @@ class DeadRecords:
         finally:
             self._taken = []
         dead_bytes = sum(dead.size_bytes for dead in taken)
+        # At least 1, so that `save` also records the compaction of an uncounted range.
         self._unsaved_bytes += max(dead_bytes, 1)
         self.save()
         return dead_bytes, size_bytes

@@ -3,10 +3,12 @@
 Each upload that uses a chunk has a reference to it, which a delete releases. A chunk counts as deleted once all its
 references are released.
 
-A released reference alone says nothing: the parts of every multipart upload are released, and their chunks live on.
+One released reference is not enough: a completed multipart upload releases those of its parts, but the chunks live on.
 
-The count is in memory, where no crash or downgrade can make it wrong. It is taken from the queue of collection after
-the index was opened, and then follows each batch. Only reports and the start of a reclaim depend on it.
+The total is kept in memory, where no crash or downgrade can make it wrong. `count` builds it page by page, in the order
+of chunk ids, from garbage collection's queue of released references. `following` adjusts it when a commit changes
+chunks that are already counted. Counting starts over if the index is reopened after a failure, which changes
+`Index.opening`. The total serves only for reports, and to decide when to start reclaiming space.
 """
 
 from collections.abc import Collection, Iterator
@@ -58,11 +60,12 @@ class DeletedChunks:
         released: the chunks of which the batch releases a reference.
         changed: the chunks that it uses again, moves or removes.
         """
+        # While no chunk counts as deleted, only the released ones are examined.
         touched = {*released, *changed} if self.sizes.stored_bytes else released
         counted = [chunk_id for chunk_id in touched if chunk_id <= self._counted_to]
         before = self._total(counted)
         yield
-        # What an older version has released is not in the queue, and was never added.
+        # Stop at zero: references that an older dynafs has released are not in the queue, so were never counted.
         left = ChunkSizes(*(max(size - gone, 0) for size, gone in zip(self.sizes, before, strict=True)))
         self.sizes = _sum(left, self._total(counted))
 
@@ -71,7 +74,7 @@ class DeletedChunks:
         try:
             return _sum(*map(self._if_deleted, chunk_ids))
         except StoreError:
-            # A figure for reports must not fail a commit. It is counted again.
+            # A figure for reports must not fail a commit. No opening has this number, so `count` starts over.
             self._opening = -1
             return ChunkSizes()
 

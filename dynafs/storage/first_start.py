@@ -15,7 +15,8 @@ from dynafs.errors import DynafsError, StoreRefused
 from dynafs.storage import directory
 from dynafs.wire.ring import decode_ring_state
 
-#: Patterns of what a node overwrites or deletes. It makes none before its identity, so an interrupted start resumes.
+#: Glob patterns of the files that a node overwrites or deletes. A node writes its identity file before any of these, so
+#: the leftovers of an interrupted first start are not mistaken for a user's files.
 _REPLACED = (
     directory.RING_FILE,
     "ring.new",
@@ -60,6 +61,7 @@ def is_our_certificate(path: Path, *, default: bool = False) -> bool:
 
 def _was_used(home: Path) -> bool:
     """Return whether a node has used a directory, even if its identity has been removed since."""
+    # Each list is proof of use if all its files exist.
     signs = ([directory.IDENTITY_FILE], [directory.OWNER_FILE], [directory.LOCK_FILE, directory.KEY_FILE])
     for names in signs:
         if all(os.path.lexists(home / name) for name in names):

@@ -1,16 +1,20 @@
 """Keeps RocksDB from destroying an index of which some files are missing, or have just been put back.
 
-Problem: RocksDB opens an index without its logs, or with a truncated manifest, and deletes the tables that it no longer
-knows. When the missing files return, it takes them for obsolete, and deletes them too.
+RocksDB opens an index even without its write-ahead logs (*.log), or with a truncated manifest (its list of table
+files), and deletes the tables that it no longer knows. If the missing files are put back later, it takes them for
+obsolete and deletes them too. Refusing to start is no solution: after a real loss, the node must resync by itself.
 
-Rule: each start first links the index's files into a second folder. If the index turns out to lack confirmed writes,
-that folder stays, named after the position that it should have had. Files that return to `index/` are linked there
-as well. If they complete the held index, it becomes the live one again.
+So the files are preserved by hard links in a second folder, the "held" index. Suppose that an operator copies a data
+directory, and forgets the logs:
 
-Alternatives: a node that refused to start could not resync by itself after a real loss.
+- `hold_index` makes the links before RocksDB opens `index/`, the live index. Every start does this.
+- `release_index` would normally delete the links. Here the index lacks the last confirmed commit, so the folder is
+  kept, as `aside-...-lacks-RUN-COMMITS`.
+- The operator copies the logs into `index/`. `hold_returned_files` links them into the held index too.
+- At the next start, `restore_held_index` finds the held index complete, and makes it the live one.
 
-That second folder is the "held" index. A position names a commit by its run (one opening of the store) and its number
-in that run (`progress`). `home` is the directory that contains `index/`.
+A position names a commit by its run (one opening of the store) and its number in that run (`progress`). `home` is the
+directory that contains `index/`.
 """
 
 import mmap
@@ -94,8 +98,9 @@ def hold_returned_files(home: Path) -> None:
         held = aside / "index"
         logs = _logs_of_run(home / "index", lacked.run)
         if logs and not _logs_of_run(held, lacked.run):
-            for stand_in in files_in(held, suffix=".log"):
-                _take_out(stand_in)
+            # The missing logs are back. Any logs that the held index has so far do not name that run.
+            for other_log in files_in(held, suffix=".log"):
+                _take_out(other_log)
         for file in (*logs, *_returned_manifests(home / "index", held)):
             link = held / file.name
             if _is_other_file(link, file):

@@ -3,13 +3,20 @@
 The index's "home" is the directory that contains `index/`: the data directory itself, or `storage.index_dir`. A
 generation is a random id that a data directory renews after each loss of writes.
 
-Problem: two devices can be lost, swapped or restored independently, and an index is only valid with its own segments.
+Two devices can be lost, swapped or restored independently, but an index is only valid with its own segment files. So
+`owner.json` beside a separate index names the node and the generation of its data directory. If both match, the two
+directories are "paired". Otherwise a start decides as follows:
 
-Rule: `owner.json` beside a separate index names the generation of its data directory. An index of another node is
-refused. Beside an empty data directory, the index is set aside, and the disk counts as lost; it is brought back if its
-data directory returns. Any other index of this node is kept, whatever its generation, since it may be the last one with
-its records. The position file exposes an index that went back in time, and the index exposes segments that did. A move
-marks both copies with a file `moving`; of those, only the one that the identity names is valid.
+- If the index belongs to another node, the start is refused.
+- If the data directory is empty, its disk counts as lost, and the index is moved into an `aside-*` folder. The index is
+  brought back if its data directory returns.
+- Any other index of this node is kept, whatever its generation, since it may have the last copy of its records.
+
+Other modules detect that one device was restored to an older state: `position_file` for the index, and `lost_files` for
+the segments.
+
+While an index is moved, both homes have a file `moving`. Only the home that the data directory's identity
+(`dynafs.json`) names is valid then.
 """
 
 import os
@@ -144,7 +151,7 @@ def _former_home(settings: Settings) -> Path | None:
 def check_directories(settings: Settings) -> None:
     """Raise StoreRefused if a required disk is not mounted, or an obstacle is in the way. Changes nothing."""
     data = Path(settings.node.data_dir)
-    # First: a bare mount point often belongs to root.
+    # Check the mounts first. A bare mount point often belongs to root, and would be reported as a wrong permission.
     check_mounts(data, settings.storage, may_be_nested=bool(settings.node.machine))
     for home in dict.fromkeys((data, index_home_of(settings))):
         check_no_other_store(home)
@@ -179,6 +186,7 @@ class SplitDirectory(DataDirectory):
             # Its chunks are gone, so the node resyncs from scratch, and finds out whether the others have its records.
             move_aside(self.index_path)
         elif not self._find_own_index() and data_files(self.index_path):
+            # This index is not known to have the last confirmed write, so the node must check for a loss.
             self.note_lost_index()
         _write_owner(home, self.identity)
 

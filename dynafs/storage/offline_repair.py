@@ -1,7 +1,16 @@
 """Repairs or replaces the index of a stopped node, for the `dynafs storage` commands.
 
-The places of chunks can be rebuilt from the segment files, but records cannot. So an index that is replaced is always
-moved aside, never deleted.
+The index is a RocksDB database. It has the records (the versions of each object), and the place of each chunk in the
+segment files. The places can be rebuilt from those files, but the records cannot. So an index that is replaced is
+always moved aside, never deleted.
+
+Three things outside the index take part in a repair:
+
+- The position file names the last commit that the node has confirmed. If the index lacks that commit, the next start
+  knows that writes were lost. The file also has the highest segment number, so that no number is used twice.
+- The generation is a random id of the data directory. It is renewed after a loss of writes, so that the node's new
+  versions cannot be confused with those that it has forgotten.
+- A checkpoint is a backup of the index. It belongs to the generation in which it was taken.
 """
 
 import os
@@ -69,7 +78,7 @@ def restore_index(directory: DataDirectory) -> bool:
     if is_restored:
         write_durably(path / CURRENT_FILE, current_naming(index.manifest))
     if is_incomplete:
-        # Opening it for writing would delete the records after the damage.
+        # Stop the repair here: opening the index for writing would delete the records after the damage.
         raise StoreCorrupt(
             "the index has lost writes: its log or manifest is damaged, or it is out of date. If no other node has its "
             "records, save the objects with `dynafs storage export`. Then start the node; use --from-scratch only if "
@@ -93,7 +102,8 @@ def rebuild_index(directory: DataDirectory, settings: StorageSettings) -> int:
         segments = PosixSegments(directory.segments_path)
         if foreign_segment(index, segments) is not None:
             _forget_chunks(index)
-        # Afterwards, the index no longer shows that a file was longer.
+        # This finds truncated segments by the lengths that the index has for them. It must come first, because
+        # `rebuild` overwrites those lengths.
         quarantine_lost_chunks(index, segments, int(1000 * time.time()))
         return rebuild(index, segments)
     finally:
@@ -107,7 +117,7 @@ def _forget_chunks(index: RocksIndex, last_number: int = 0) -> None:
 
     last_number: the highest segment number known from outside this index.
     """
-    # Its records may need chunks that are no longer there.
+    # Some records may need chunks that are gone. This flag makes the node search all records for such losses.
     batch = index.batch()
     batch.put("node", RECOUNT_FACT.encode(), b"1")
     index.apply(batch)
@@ -128,8 +138,8 @@ def _reserve_segments(directory: DataDirectory) -> int:
 def set_index_aside(directory: DataDirectory) -> Path | None:
     """Move an unusable index away. Return its new path, None if there was no index.
 
-    The records and the clock's ceiling are lost with the index. So the directory first becomes a new generation: the
-    node writes as a new actor, and refills its records before it serves reads.
+    With the index, the node forgets its records and how far its clock has run. So it first gets a new generation. It
+    then writes under a new id in version vectors, and fetches its records from peers before it serves reads.
     """
     if not exists(directory.index_path):
         return None
@@ -155,12 +165,15 @@ def restore_checkpoint(
         with closing(RocksIndex(draft, settings.cache_size_bytes, settings.write_buffer_size_bytes)) as index:
             _forget_chunks(index, _reserve_segments(directory))
             rebuild(index, PosixSegments(directory.segments_path))
-        # In this order: in a new generation, the old index would no longer be compared with its checkpoint.
+        # Move the old index away before renewing the generation. A start detects an outdated index by comparing it with
+        # a checkpoint of the current generation. In the other order, a crash between the two steps would leave the old
+        # index in place, with no such checkpoint.
         aside = move_aside(directory.index_path)
         directory.renew(os.urandom(GENERATION_SIZE_BYTES).hex())
         draft.rename(directory.index_path)
         sync_directory(directory.index_home)
     if is_alone:
-        # The operator has accepted the loss. A node with peers has also lost votes, and must still notice that.
+        # The operator has accepted the loss, so remove the file by which the next start would detect it. A node with
+        # peers keeps the file: it has also forgotten its Paxos votes, and must find that out.
         (directory.path / POSITION_FILE).unlink(missing_ok=True)
     return aside

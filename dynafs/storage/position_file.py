@@ -2,14 +2,15 @@
 
 A position names a commit by its run (one opening of the store) and its number in that run (`progress`).
 
-The file is overwritten in place after each commit and synced only at intervals. So it is exact after a killed process,
-and a lower bound after a power cut: a torn log tail, which was never confirmed, raises no alarm. It also contains its
-own inode number and birth time, which a copy made with cp, rsync or tar does not preserve.
+The file has three entries at fixed offsets, each with a checksum:
 
-A second entry has the size of RocksDB's manifest at the last sync. A truncated manifest loses flushed tables, but the
-index still has the last position if that is in the newest log.
-
-A third has the highest segment number. A replaced index does not know the files that are missing and may still return.
+- The position. It is overwritten after each commit, but synced only at intervals. So it is exact after a killed
+  process, and a lower bound after a power cut; the loss of unconfirmed writes raises no alarm. This entry also has the
+  file's own inode number and birth time. cp, rsync and tar do not preserve those, so a copy can be recognized.
+- The size of RocksDB's manifest (its list of table files) at the last sync. An index with a truncated manifest loses
+  older writes. The position alone may not show that, because the last commit can survive in the write-ahead log.
+- The highest number of any segment file. A missing segment may be put back later, so its number must not be used again,
+  even after the index has been replaced.
 
 Errors are ignored: a missing or outdated file only weakens the check, and must not stop a full disk from deleting.
 """
@@ -34,7 +35,7 @@ _MANIFEST_LAYOUT = struct.Struct(f"<{RUN_SIZE_BYTES}sQQ")
 _MANIFEST_OFFSET = 64
 _SEGMENT_LAYOUT = struct.Struct("<Q")
 _SEGMENT_OFFSET = 128
-#: Noted in place of the real number, to keep the evidence of a loss.
+#: A number of commits that no index reaches. Storing it as the position makes every index count as having lost writes.
 UNREACHABLE_COMMITS = 1 << 62
 #: From statx(2).
 _AT_EMPTY_PATH = 0x1000
@@ -58,6 +59,7 @@ class PositionFile:
         self._index = index
         self.noted: Position | None = None
         self.doubt: Doubt | None = None
+        #: the position that was last passed to `note`
         self._written: Position | None = None
         #: the position at the last sync, and the number and size of the manifest then
         self._synced: tuple[Position | None, int, int] | None = None
@@ -75,7 +77,7 @@ class PositionFile:
             return
         run, commits, file_id, was_closed = _LAYOUT.unpack(data)
         if self._is_manifest_truncated(run):
-            # Stored, because opening the index destroys the evidence.
+            # Record the loss in the file now, because RocksDB replaces the truncated manifest when it opens.
             commits = UNREACHABLE_COMMITS
             self._write(_LAYOUT.pack(run, commits, file_id, was_closed), 0)
             self.sync()

@@ -43,11 +43,14 @@ class PosixRoot:
         self._directory = directory
         self._checkpoint = checkpoint
         self._file = position
+        #: a random id for this opening of the store
         self.run = os.urandom(RUN_SIZE_BYTES).hex()
+        #: the last commit that was confirmed before this opening
         self.noted = self._file.noted
+        #: set if the data directory is a copy, which may lack later writes
         self.doubt = self._file.doubt
         try:
-            # For the entries of a new index and position file.
+            # The index and the position file may be new, so make their directory entries durable.
             for path in {directory.path, directory.index_home}:
                 sync_directory(path)
             # RocksDB keeps its lock file open, so no other file can get that inode.
@@ -81,7 +84,7 @@ class PosixRoot:
             return error.errno not in (errno.ENOENT, errno.ENOTDIR, errno.EACCES, errno.ESTALE)
 
     def _is_replaced_above(self) -> bool:
-        """Return whether a directory that can still be seen is another one now, such as a bare mount point."""
+        """Return whether a parent of the watched paths has another inode now, as after the disk was unmounted."""
         for path, inode in self._inodes_above.items():
             with suppress(OSError):
                 if _inode(path.stat()) != inode:

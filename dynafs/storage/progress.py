@@ -21,21 +21,31 @@ log = get_logger()
 
 
 class DiskProgress:
-    """Implements the port `Progress`, which describes the public attributes."""
+    """Counts and confirms the commits of one run. Implements the port `Progress`.
+
+    position: that of the last confirmed commit, None before the first one of this run.
+    missing: the confirmed position that the index lacked when it was opened, if any.
+    doubt: while it is set, the position outside the index is not overwritten, because it is the evidence.
+    has_changed: set by each commit that changes data, and reset by `membership.rollback_watch`.
+    failure: why the store confirms no more writes until it is restarted; normally empty.
+    """
 
     def __init__(self, disk: Disk) -> None:
         self._disk = disk
+        #: the data directory's files outside the index, where the confirmed position is noted
         self._root = disk.root
         self._commits = 0
         self._run_key = run_key(disk.root.run)
         self.position: Position | None = None
         self.has_changed = True
         self.failure = ""
-        #: whether an obstacle has failed the last check, so that the next batch would be written but not confirmed
+        #: whether the last `check_in_place` could not examine the directory; `count` then checks again, so that no
+        #: batch is written that cannot be confirmed
         self._is_unchecked = False
         noted = self._root.noted
         self.missing = None if noted is None or self.has_reached(noted) else noted
         self.doubt = self._root.doubt if self.missing is None else Doubt.BEHIND
+        # The index's files were hard-linked before it was opened (`held_index`). Keep the links only after a loss.
         self._root.release_index(is_damaged=self.doubt is Doubt.BEHIND)
 
     def has_reached(self, position: Position) -> bool:
@@ -65,7 +75,7 @@ class DiskProgress:
     def check_in_place(self) -> None:
         """Raise StoreFailed, now and from now on, if the data directory was removed, replaced or unmounted.
 
-        An obstacle that hides the directory raises it only while it lasts.
+        If a missing permission prevents the check, the error is raised only until that is corrected.
         """
         try:
             is_in_place = self._root.is_in_place()

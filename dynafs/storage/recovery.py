@@ -5,6 +5,10 @@ stores its "indexed end", the offset up to which it knows the entries, in the co
 
 An entry is valid if its header's checksum and its chunk's hash match. After an invalid one, the scan continues at the
 next valid header, so damage only affects the entries that it covers.
+
+An indexed entry also gets a reference, which says that the upload named in its header uses the chunk. A segment does
+not tell whether that is still true. So the reference is queued for garbage collection to check, with a special value in
+place of its time: GUESSED_MS if the upload may still be running, or 0 if it is known to have ended.
 """
 
 from collections.abc import Iterator
@@ -103,7 +107,7 @@ def unindexed_entries(index: Index, segments: SegmentMedium, number: int) -> Ite
     If no entry ends at that offset, the file was incomplete or a different one when it was indexed. All its entries are
     returned then.
     """
-    file = _synced(segments, number)
+    file = _open_synced(segments, number)
     start = indexed_end(index, number)
     return scan_segment(file, number, start if _is_between_entries(file, number, start) else 0)
 
@@ -148,7 +152,7 @@ def forget_places(index: Index, last_number: int = 0) -> None:
     index.sync()
 
 
-def _synced(segments: SegmentMedium, number: int) -> SegmentFile:
+def _open_synced(segments: SegmentMedium, number: int) -> SegmentFile:
     """Open a segment and sync it. Raises StoreError.
 
     Its last entries may be in the page cache only. They must be durable before they are indexed, because the next put
@@ -166,8 +170,8 @@ def rebuild(index: Index, segments: SegmentMedium) -> int:
     """Index all entries of all segments. Return their number."""
     count = 0
     for number in segments.numbers():
-        entries = scan_segment(_synced(segments, number), number, 0)
-        # Of another file under the same number, the index knows nothing.
+        entries = scan_segment(_open_synced(segments, number), number, 0)
+        # If the file was replaced by another with the same number, the index has seen none of its entries.
         known_end = indexed_end(index, number) if _is_known(index, segments, number) else 0
         count += _index_entries(index, number, entries, segments.size_bytes(number), known_end)
     return count
@@ -175,7 +179,7 @@ def rebuild(index: Index, segments: SegmentMedium) -> int:
 
 def _is_known(index: Index, segments: SegmentMedium, number: int) -> bool:
     """Return whether a segment's indexed end fits its file, which suggests that this file was the one indexed."""
-    with closing(_synced(segments, number)) as file:
+    with closing(_open_synced(segments, number)) as file:
         return _is_between_entries(file, number, indexed_end(index, number))
 
 
@@ -191,7 +195,8 @@ def _index_entries(index: Index, number: int, entries: Iterator[FoundEntry], end
     trees = TreeWrites(index)
     count = 0
     if not has_commits(index):
-        # The index is younger than the segment, so the records that went with these entries are elsewhere.
+        # The index is newer than the segment, so it lacks the records that use these chunks. Tell garbage collection
+        # that records are missing, or it could take the chunks for unused.
         batch.put("node", GAP_FACT.encode(), Gap.OPEN.encode())
     for entry in entries:
         chunk_id = entry.header.chunk_id

@@ -39,6 +39,7 @@ def note_if_revoked(data_dir: Path, key: bytes, record: bytes) -> None:
 
 async def reconcile_revocations(store: Store, data_dir: Path) -> None:
     """At a start, give the index and the file the revocations that only the other has. Raises StoreError."""
+    # `missing` is set if the index has lost confirmed writes.
     if store.progress.missing is not None:
         await _revoke_again(store, data_dir)
     await _note_earlier_revocations(store, data_dir)

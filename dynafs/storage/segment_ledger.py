@@ -3,14 +3,14 @@
 A chunk is "live" in a segment if the index points to it there. All other entries are dead space. The chunk lane is the
 group commit queue through which all changes of chunks go.
 
-Rule: the live chunks of each segment are counted once after the index was opened, page by page between two commits.
-Each commit then adds its changes to the chunks that the count has passed. Only the thread of the chunk lane changes
-the ledger, so it is exact.
+After the index is opened, `count` scans the chunks once, in the order of their ids, a page at a time between commits.
+`apply` adds each commit's changes, but only for the ids that the scan has passed; the scan will find the others itself.
+Both run in the lane's thread, so the counts are exact. Storing the counts would save the scan, but after a downgrade,
+release 0.1.0 would change the index without updating them.
 
-The index does not record the size of an entry's key. Dead space is reckoned with the mean of a sample, which follows
-the new entries, and exactly once compaction has read a segment's headers.
-
-Alternatives: stored counts would save the first scan, but 0.1.0 changes the index without them after a downgrade.
+A segment's dead space is its size minus its live entries. Each entry has a header, an object's key and a chunk, but the
+index knows only the size of the chunk. So the size of keys is estimated by a mean, until compaction has read the
+segment's headers (`note_entries`).
 """
 
 from collections.abc import Iterable, Sequence
@@ -61,7 +61,7 @@ class SegmentLedger:
     def _start_over(self) -> None:
         """Discard all counts."""
         self._is_counted = False
-        #: a reopened index may have lost or regained rows
+        #: counting starts over when this changes, because an index that was reopened may have lost or regained chunks
         self._opening = self._index.opening
         self._live: dict[int, Live] = {}
         #: the chunks up to this id are counted
@@ -129,7 +129,7 @@ class SegmentLedger:
             self._overheads[segment] = overhead_bytes / len(live.chunks)
 
     def dead_bytes(self, segment: int, size_bytes: int, live: Live) -> int:
-        """Return the dead space of a segment, 0 if somewhat longer keys would explain it."""
+        """Return the dead space of a segment, or 0 if it is so small that it may be an error in the size of keys."""
         overhead_bytes = live.chunks * self._overheads.get(segment, ENTRY_HEADER_SIZE_BYTES + self._key_bytes)
         dead_bytes = round(size_bytes - live.stored_bytes - overhead_bytes)
         return dead_bytes if dead_bytes > overhead_bytes / 4 else 0

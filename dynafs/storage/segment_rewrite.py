@@ -88,7 +88,7 @@ def prepare_moves(
         if checked_id(chunk_id, plain) != chunk_id:
             damaged.append((chunk_id, place))
         elif is_compressing and not place.is_compressed and (frame := _proven_frame(stored)):
-            moves.append(Move(chunk_id, place, frame, len(stored), sums))
+            moves.append(Move(chunk_id, place, frame, plain_size_bytes=len(stored), sums=sums))
         else:
             moves.append(Move(chunk_id, place, stored, place.plain_size_bytes, sums))
     return moves, damaged

@@ -3,6 +3,12 @@
 A segment is an append-only file of chunks. A chunk is "live" in it if the index points to it there; the rest is dead
 space. Compaction lists a segment's live chunks, moves them, and then removes the file. The ledger (`segment_ledger`)
 counts live chunks independently, as a cross-check. The lane is the group commit queue for chunks, with its own thread.
+
+The index is reopened after a failed write, and may then point to other chunks than before. `Index.opening` counts the
+openings, so that no segment is freed on the basis of a list from an earlier one.
+
+The table also notices when the node is "quiet", meaning that no chunks arrive. It then releases preallocated space, and
+tells the job that has called `watch_segments` (the "watcher") about the new data.
 """
 
 import asyncio
@@ -38,7 +44,7 @@ T = TypeVar("T")
 
 #: A node is quiet when it has stored no chunk for this long. It finds out after at most twice that.
 QUIET_S = 3.0
-#: How often the headers of a segment are followed while some of its chunks are being removed.
+#: Attempts to list a segment's live chunks. An attempt can disagree with the ledger if chunks are removed meanwhile.
 LISTINGS_MAX = 3
 
 
@@ -69,6 +75,7 @@ class SegmentTable:
         self.is_compressing = is_compressing
         self._loop = asyncio.get_running_loop()
         self._ledger = SegmentLedger(disk.index)
+        #: counts the damaged chunks of each segment; a segment that has any must be kept
         self.quarantine = QuarantineCounts(disk.index)
         #: the quarantined chunks that the status reports: those whose damage no operator has accepted
         self.damage = QuarantineCounts(disk.index, counts_accepted=False)
@@ -78,13 +85,13 @@ class SegmentTable:
         self._indexed: dict[int, int] = {}
         self._samples = stored_samples(disk.index)
         #: the opening of the index in which live chunks were last listed
-        self._listed_in = disk.index.opening
+        self._opening_at_listing = disk.index.opening
         #: runs while the node is not quiet
         self._timer: asyncio.TimerHandle | None = None
         #: whether a chunk was put since the timer was started
         self._has_puts = False
         self._watcher: Callable[[], None] = lambda: None
-        #: where the open segment ended when the watcher was last called
+        #: (segment number, offset) up to which the watcher has been told about new chunks
         self._watched = (0, 0)
         #: the growth that is worth another call
         self._watched_bytes_min = 0
@@ -239,7 +246,7 @@ class SegmentTable:
         A chunk that is missed here would be lost. So the headers must lead from the start of the file to its end, and
         to as many chunks as the ledger has. Either way, the list is valid until the index is reopened.
         """
-        self._listed_in = self._index.opening
+        self._opening_at_listing = self._index.opening
         self._returned.discard(segment)
         for _ in range(LISTINGS_MAX):
             expected = self._ledger.live_in(segment)
@@ -299,7 +306,7 @@ class SegmentTable:
 
     def truncate_segment(self, segment: int, end: int) -> asyncio.Future[None]:
         """Free a closed segment from an offset on. For that part, the conditions of `remove_segment` apply."""
-        return self._submit(TruncateSegment(b"", self._loop.create_future(), segment, self._listed_in, end))
+        return self._submit(TruncateSegment(b"", self._loop.create_future(), segment, self._opening_at_listing, end))
 
     def remove_segment(self, segment: int) -> asyncio.Future[None]:
         """Remove a closed segment.
@@ -307,7 +314,7 @@ class SegmentTable:
         The caller must have called `live_chunks`, moved every live chunk, and checked `pinned_segments`. The lane
         refuses if the index was reopened or the file has grown since that listing, or if the ledger disagrees.
         """
-        return self._submit(RemoveSegment(b"", self._loop.create_future(), segment, self._listed_in))
+        return self._submit(RemoveSegment(b"", self._loop.create_future(), segment, self._opening_at_listing))
 
     def close(self) -> None:
         """Stop watching for a pause."""

@@ -49,15 +49,15 @@ class SegmentWriter:
         self.offset = 0
         self._entries = 0
         #: end of the preallocated space in the current segment
-        self._preallocated = 0
+        self._preallocated_end = 0
         #: whether the disk has granted that space
         self._is_granted = False
         #: start of the unsynced data in the current segment
-        self._synced = 0
+        self._synced_end = 0
         #: whether to evict that data after its sync
         self._is_large = False
         #: start of the entries that were appended last
-        self._appended = 0
+        self._last_append_start = 0
         #: called when someone else has changed a file
         self.on_changed: Callable[[], object] = lambda: None
 
@@ -68,7 +68,7 @@ class SegmentWriter:
 
     def unused_bytes(self) -> int:
         """Return the preallocated space after the last entry. Any thread may ask."""
-        return max(self._preallocated - self.offset, 0) if self._is_granted else 0
+        return max(self._preallocated_end - self.offset, 0) if self._is_granted else 0
 
     def append(self, entries: Entries, more: Callable[[], Entries] | None = None) -> list[ChunkPlace]:
         """Append (header, body) entries and return the places of the bodies. They are durable only after `sync`.
@@ -79,7 +79,7 @@ class SegmentWriter:
         """
         file = self._writable()
         places: list[ChunkPlace] = []
-        self._appended = self.offset
+        self._last_append_start = self.offset
         end = self.offset
         try:
             while entries:
@@ -114,22 +114,24 @@ class SegmentWriter:
             self._file.sync()
         except OSError as error:
             # After a failed fdatasync the kernel may have dropped the pages, so this file can no longer be trusted.
-            # Cached pages still look right: without this cut, recovery would index them.
-            self.offset = self._appended
+            # Pages that are still cached look right, and recovery would index them. So move `offset` back, which makes
+            # `_abandon` cut off the last append.
+            self.offset = self._last_append_start
             self._abandon()
             raise translate(error, "sync a segment") from error
         if self._is_large:
             with suppress(OSError):
-                self._file.evict(self._synced, self.offset - self._synced)
-        self._synced = self.offset
+                self._file.evict(self._synced_end, self.offset - self._synced_end)
+        self._synced_end = self.offset
         self._is_large = False
 
     def release_preallocated(self) -> None:
         """Give back the space after the last entry. The next append preallocates again."""
-        # Zeros would fill a short file, and hide its loss.
+        # Releasing sets the file's size to `offset`. If another program has shortened the file, that would fill it up
+        # with zeros and hide the loss.
         if self._file is not None and self._is_whole():
             self._is_granted = False
-            self._preallocated = self.offset
+            self._preallocated_end = self.offset
             with suppress(OSError):
                 # Failing to release preallocated space is harmless, because the next start does not depend on it.
                 self._file.release_preallocated(self.offset)
@@ -144,7 +146,7 @@ class SegmentWriter:
             file.close()
 
     def _is_whole(self) -> bool:
-        """Return whether nobody has removed or cut the open file."""
+        """Return False if another program has removed or shortened the open file."""
         try:
             return self._medium.size_bytes(self.number) >= self.offset
         except OSError as error:
@@ -159,8 +161,8 @@ class SegmentWriter:
         self.close()
         self.offset = 0
         self._entries = 0
-        self._preallocated = 0
-        self._synced = 0
+        self._preallocated_end = 0
+        self._synced_end = 0
         self.number = self._next_number()
         self._is_large = False
         try:
@@ -174,11 +176,11 @@ class SegmentWriter:
         return self._file
 
     def _preallocate(self, file: SegmentFile, start: int, end: int) -> None:
-        if self._preallocated_size_bytes and end > self._preallocated:
+        if self._preallocated_size_bytes and end > self._preallocated_end:
             self._is_granted = False
-            self._preallocated = end + self._preallocated_size_bytes
+            self._preallocated_end = end + self._preallocated_size_bytes
             with suppress(OSError):
-                self._is_granted = file.preallocate(start, self._preallocated - start)
+                self._is_granted = file.preallocate(start, self._preallocated_end - start)
 
     def _abandon(self) -> None:
         """Close the segment after a failure. Remove it if it is empty, or each retry would leave a file behind.

@@ -1,6 +1,9 @@
 """An external merge sort: sorted runs go to a temporary file, and are merged as they are read.
 
 Rows that fit into one run never touch the disk. The merge keeps one block of each run in memory.
+
+A row is a byte string. New rows collect in `_rows`, and are sorted in small "pieces". When more than `run_rows` are in
+memory, the pieces are merged into one "run", which is written to the file in checksummed "blocks".
 """
 
 import heapq
@@ -55,7 +58,9 @@ class DiskSorter:
         pieces = self._take_pieces()
         try:
             self._marks.check_reserve()
-            self._marks.add(count * len(pieces[0][0]))
+            row_bytes = len(pieces[0][0])
+            self._marks.add(count * row_bytes)
+            # `Disk.read` runs any function in a thread that may wait for the disk.
             await self._disk.read(self._write, pieces)
         except StoreError:
             return sorted(chain.from_iterable(pieces))
@@ -93,7 +98,7 @@ class DiskSorter:
         """Read the next rows in a reader thread, and close the file after the last one."""
         with self._using_file():
             rows = [] if self._is_closed else list(islice(merged, limit))
-            # Freeing a large file takes too long for the event loop.
+            # After the last row, let `_using_file` close the file here. That takes too long for the event loop.
             self._is_closed |= len(rows) < limit
             return rows
 

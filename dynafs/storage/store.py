@@ -54,6 +54,7 @@ class LocalStore:
         self.progress = DiskProgress(disk)
         self.spool = DiskSpool(disk, self.marks)
         if quarantine_lost_chunks(disk.index, disk.segments, wall_ms()) and settings.index_dir:
+            # The index is on another device, so the data disk alone may have been restored to an older state.
             self.progress.doubt = Doubt.CHUNKS_BEHIND
         recovered = recover(disk.index, disk.segments)
         build_trees(disk.index)

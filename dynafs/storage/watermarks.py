@@ -1,5 +1,8 @@
 """Watermarks limit what the node writes when its disk fills up.
 
+The soft, hard and reserve marks are three rising fractions of the disk's size. The "level" is the highest one reached.
+
+    disk usage        what may be written
     below soft        everything
     soft to hard      no hints for other nodes, and nothing that an unforced ring change brings
     hard to reserve   no new contents; only deletes, index repairs, compaction and the spool
@@ -7,6 +10,9 @@
 
 The file system is asked for its free space at intervals; written bytes are subtracted in between. So the level falls
 again whenever space is freed, by any program. With a separate index device, the fuller of the two sets the level.
+
+A hint is data that is held for another node until it can be delivered. The spool is a temporary file for uploads in
+progress. The ballast is a file that reserves space for deletes; while its space is in use, the disk is "exhausted".
 """
 
 import asyncio
@@ -23,7 +29,8 @@ log = get_logger()
 
 #: Validity of the last answer from the file system.
 FREE_SPACE_VALID_S = 0.5
-#: Largest forced write that may use the ballast. Larger ones would use it up before the writes that free space come.
+#: A forced write is one that may pass the reserve mark, for example because a delete depends on it. On an exhausted
+#: disk it may have this size at most, so that room is left for the writes that free space.
 FORCED_SIZE_BYTES_MAX = 4096
 #: How long a disk counts as full after it has refused chunks: enough for a reclaim to start and end.
 REFUSAL_VALID_S = 60.0
@@ -45,7 +52,7 @@ class Watermarks:
         self._level = ""
         #: the used fraction of a separate index device
         self._index_used = 0.0
-        #: the level cannot have changed while more than this is free
+        #: the free space at which the next mark is reached; until then, `level` is only recomputed at intervals
         self._enough_bytes = float("inf")
         #: returns the space that is set aside for the next chunks
         self.preallocated_bytes: Callable[[], int] = lambda: 0
@@ -114,7 +121,7 @@ class Watermarks:
         """Measure the file system and what is left below the marks. None if the disk fails."""
         try:
             total_bytes, free_bytes = self._room_bytes()
-            # The estimate knows nothing of what compaction has just freed, and would soon pass a mark.
+            # Correct the running estimate too. It only ever subtracts, so it misses what compaction has just freed.
             self._free_bytes = free_bytes
             _, index_free_bytes = self._disk.index_room_bytes() or (None, None)
             level = self.level

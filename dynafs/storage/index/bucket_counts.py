@@ -1,24 +1,30 @@
 """Counts the files and bytes of each bucket, in the same batches that write their records.
 
-`live` and `node` are column families of the index. `live` has a listing row (a summary) for each record with a file. A
-counter is a name under which files are counted, usually a bucket's.
+A bucket's size must be available without listing the bucket. One total per node would not do: every file has several
+copies, so the totals could not be added up. Counting only the files whose first owner is this node would need a recount
+after every ring change.
 
-Problem: a bucket's size must be available at once, while a listing reads every row. And it must be the size that
-clients see, although every file has several copies, and a node also stores copies for others and for earlier rings.
+So the hashes of keys are divided into COUNTED_SLICES slices, and a node counts each bucket's files per slice. The node
+that asks for a size picks one owner for each slice, and adds up their counts. With up to COUNTED_SLICES partitions,
+each partition consists of whole slices. Noncurrent versions count as files of their bucket.
 
-Rule: a node counts the rows of `live` by bucket and slice of the hash space. The slices are the branches of the
-checksum tree, so with up to COUNTED_SLICES partitions, each partition consists of whole slices. The node that asks
-selects one owner for each slice, which counts it. A row of counts has ROW_SLICES slices of one bucket. It is updated in
-the same batch as the records, so it always matches them. Noncurrent versions count as files of their bucket.
+What is counted are the listing rows: the summaries of records with a file, in the index's column family `live`. A
+"counter" is the name under which they are counted. It is a bucket's name, or has one of these prefixes:
 
-Alternatives: a single count per bucket and node cannot be added up, because it includes the copies of other nodes;
-counting only files whose first owner is this node requires a recount whenever the ring changes.
+- ROWS_PREFIX: a bucket's noncurrent versions.
+- PROMOTED_PREFIX: those of them that have become current again.
+- PARTS_PREFIX: the parts of one multipart upload.
 
-Counts are stored in `node`: "count:", bucket, NUL, number of the row in one byte -> [files of each slice, bytes of each
-slice, bytes of small files in each size class, seal] in msgpack. `files.counters` has the names besides buckets.
+A "row of counts" in the family `node` covers ROW_SLICES slices of one counter. Its key is "count:", the counter, NUL,
+and the row's number in one byte. Its value is one flat msgpack list with, in this order:
 
-Earlier versions keep neither those counters nor the size classes, but carry the end of a row along. The seal is the sum
-of the counts that they do keep, so a start finds the buckets that they have changed, and counts only those again.
+- the number of files in each slice;
+- the bytes in each slice;
+- the bytes of small files in each size class;
+- the "seal", which is the sum of the first two groups.
+
+The seal detects writes during a downgrade. Earlier releases update only the first two groups, and keep no counters for
+parts or promoted versions. A start therefore recounts the buckets in which a seal does not match.
 """
 
 from collections import Counter

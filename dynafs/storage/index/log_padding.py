@@ -2,16 +2,17 @@
 
 In this module, a record is an entry of that log. It holds one batch of writes, or a part of one.
 
-Problem: the sync of a file that has grown also commits the file system's journal, which doubles its time on a hard
-disk. So does the first write into space from fallocate.
+Syncing a file that has grown also commits the file system's journal, which doubles the time on a hard disk. So the log
+is extended with zeros in advance, and the following records overwrite them without growing the file. That works because
+RocksDB writes at its own offset, and skips zeros when it reads. The zeros are written with O_APPEND, so they can never
+land on a record.
 
-Rule: a sync that finds the log grown appends zeros first, which the following writes replace. RocksDB writes at its own
-offset and skips zeros when it reads. They go through O_APPEND, so they cannot land on a record, whatever RocksDB does
-meanwhile. Without the file's size as a guard, a power cut can keep an unsynced record and lose the one before it;
-`mark_gaps` makes RocksDB stop there. That also goes for the last records of a log whose successor was kept.
+Padding adds one risk. A power cut can keep an unsynced record but lose the one before it, which leaves a "gap" of
+zeros. It can also lose the end of one log but keep the next log. RocksDB would replay the later records without the
+earlier ones, so `mark_gaps` makes it stop at the gap.
 
-Alternatives: RocksDB's recycled logs only help after two write buffers have been filled since the start, and keep the
-contents of deleted files.
+fallocate would not help, because the first write into its space commits the journal too. RocksDB's recycled logs help
+only after two write buffers have been filled since the start, and they keep the contents of deleted files.
 """
 
 import os

@@ -3,17 +3,15 @@
 A span is a group of neighbouring blocks of one table (`table_spans`). A run is a sorted sequence of tables that do not
 overlap; an iterator merges all runs. A window is a range of keys whose spans have been read in every run.
 
-Problem: rocksdict holds the interpreter lock in every step of an iterator, so a step that waits for the disk stops the
-whole node.
+rocksdict, the Python binding, holds the interpreter lock in every step of an iterator, so a step that waits for the
+disk stops the whole node. Before the iterator reaches a key, the scanning thread therefore reads that key's span and
+the next one in every run. It uses pread, which releases the lock. The number of spans per read doubles as the scan goes
+on. This only warms the cache: RocksDB still reads and verifies every block, and reports every error.
 
-Rule: before an iterator seeks a key or steps on from it, the scanning thread has read that key's span and the next one
-in every level, with pread, which releases the lock. The distance doubles as a scan goes on. This is only advice:
-RocksDB still reads and verifies every block, and reports every error.
+A step can still wait if it skips so many deleted keys that it leaves the window. Compaction removes such keys.
 
-Limit: one step passes any number of removed rows, and waits for those beyond the distance. Compaction removes them.
-
-Alternatives: rocksdict cannot restrict an iterator to the cache. A multi-get releases the lock, but the filters keep it
-from loading a block unless one of its keys is known.
+rocksdict cannot restrict an iterator to cached blocks. Its multi-get releases the lock, but cannot replace pread:
+because of the Bloom filters, it loads a block only if the caller already knows a key in that block.
 """
 
 import re
@@ -58,7 +56,8 @@ class KeyWindow(NamedTuple):
     read_s: float
     #: the tables when the scan began, which its iterator keeps
     runs: list[Run]
-    #: for each run, its own `high` and the spans that were read at once
+    #: for each run: (the key up to which it was read ahead, the number of spans in its last read); empty if no reading
+    #: ahead is needed
     reach: list[tuple[bytes, int]]
 
 
@@ -84,7 +83,8 @@ class TableReadAhead:
         self._check_at_s = 0.0
         self._tables: dict[str, Table] = {}
         self._runs: list[Run] = []
-        self._last_window = KeyWindow(END, b"", 0.0, [], [])
+        #: the window with which the last scan began; at first an empty one, whose `low` is above its `high`
+        self._last_window = KeyWindow(low=END, high=b"", read_s=0.0, runs=[], reach=[])
         #: in the order of their last read
         self._recent_tables: dict[Table, None] = {}
         self._lock = threading.Lock()
@@ -102,18 +102,20 @@ class TableReadAhead:
                 self._check_at_s = 0.0
         previous = self._last_window
         last = previous
+        # Pages count as cached for IDLE_S_MAX after they were read.
         is_stale = last.runs is not self._runs or time.monotonic() - last.read_s >= IDLE_S_MAX
         if is_stale:
             # Start from an empty window.
-            last = KeyWindow(END, b"", 0.0, self._runs, [])
+            last = KeyWindow(low=END, high=b"", read_s=0.0, runs=self._runs, reach=[])
         elif last.low <= key <= last.high:
             return last
         now_s = time.monotonic()
         if may_wait and self._is_all_cached(last.runs, now_s):
-            window = KeyWindow(b"", END, now_s, last.runs, [])
+            window = KeyWindow(low=b"", high=END, read_s=now_s, runs=last.runs, reach=[])
         else:
             window = self.move(last, key, may_wait=may_wait, is_jump=True)
-        # Another thread may have found all of it cached in the meantime.
+        # If another thread has stored a window meanwhile, that one may cover all keys. Replace it only by a window that
+        # does so too.
         if self._last_window is previous or not window.reach:
             self._last_window = window
         return window

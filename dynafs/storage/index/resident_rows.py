@@ -39,6 +39,7 @@ class ResidentRows:
             if rows is None or all(rows.get(key) == value for key, value in changes.items()):
                 write()
                 return
+            # Readers use the index during the write, and keep doing so if it raises.
             self.rows = None
             write()
             merged = {**rows, **changes}

@@ -63,7 +63,8 @@ LOADED_ROWS_MAX = 32
 #: First and longest pause of a write while flushes or compactions are behind.
 STALL_PAUSE_S_MIN = 0.001
 STALL_PAUSE_S_MAX = 0.064
-#: Failed compactions that a stall outlasts. RocksDB tries one a second, and looks for free space every five.
+#: A stalled write gives up after more than this many failed compactions. RocksDB tries one a second, and looks for free
+#: space every five seconds.
 STALL_FAILURES_MAX = 6
 #: With this many tables in level 0, a flush waits in Python. From 19 on it would wait in RocksDB, which never gives up.
 NEW_TABLES_MAX = 16
@@ -101,9 +102,13 @@ class RocksIndex(Index):
         self._removals = dict.fromkeys(FAMILIES, 0)
         self._reopener: threading.Thread | None = None
         self._reopener_lock = threading.Lock()
+        #: an in-memory copy of RESIDENT_FAMILY, the list of damaged chunks
         self._resident = ResidentRows()
+        #: predicts whether a read will be served without the disk
         self._page_cache = PageCacheWatch()
+        #: extends the write-ahead log with zeros, which speeds up syncs on a slow disk
         self._padding = LogPadding(path)
+        #: keeps writes out of that log while `checkpoint` copies it
         self._log_lock = threading.Lock()
         self._at_once = WriteOptions()
         self._at_once.no_slowdown = True

@@ -4,6 +4,9 @@ Segments are the append-only files that hold chunks. Each file's size is compare
 which the index knows its contents. Chunks beyond the end of a shorter file are quarantined, so that repair replaces
 them. The additional chunks of a longer file are indexed. All changes go through the lane, the thread that commits
 chunks.
+
+Callers also get the damage to report (`lost_files`, `damaged_chunks`). It comes from `SegmentTable.damage`, which
+counts the quarantined chunks of each segment, except those whose loss an operator has accepted.
 """
 
 import asyncio
