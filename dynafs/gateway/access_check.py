@@ -94,6 +94,7 @@ class AccessCheck:
             decisions.append(ActionDecision(action.permission, decision.is_allowed, decision.reason, statement))
         if context.absent:
             notes.append(f"evaluated without {', '.join(sorted(context.absent))}")
+        # The user may have meant a folder. Say so if that would be allowed, and no statement denies the object.
         if _is_file(path):
             as_folder = await self._decide(key, actions[0], bucket, f"{path}/", context)
             is_unmatched = not decisions[0].is_allowed and not decisions[0].statement

@@ -177,6 +177,7 @@ class Authorizer:
                     return on_file
             await self._read_tags(key, request, rules)
         decision = evaluate(key, request, rules)
+        # Further grants cannot override a Deny, or a refusal by the session's own policy.
         if decision.is_allowed or decision.is_denied or decision.source == "session":
             return decision
 

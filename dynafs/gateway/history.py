@@ -173,6 +173,7 @@ class HistoryGateway:
             with suppress(Forbidden, Unauthorized):  # the user of folder "a/" must not learn of a file "a"
                 await authorize(Action.LIST_VERSIONS, wanted.bucket, wanted.path)
                 files.insert(0, named_file)
+        # Warn if versions of these objects were permanently removed.
         warnings += moment.losses(files)
         if not (after or files or next_page):
             warnings.append(no_history(f"{wanted.bucket}/{wanted.path}".removesuffix("/")))

@@ -78,6 +78,7 @@ class PublicGateway:
             granted = await self._withdraw_grants(buckets, bucket)
         closures = [PublicClosure(granted)] if granted else []
         for name, settings in open_buckets.items():
+            # Each request closes something, however late it is, so that repeating it makes progress.
             if closures and not dry_run and self._clock.monotonic_s() >= deadline_s:
                 return PublicClosure.joined(closures, is_complete=False)
             try:
@@ -218,6 +219,7 @@ def _plan_closure(bucket: str, settings: Mapping[str, str]) -> tuple[PublicClosu
     """Return what closing does to a bucket's record, and the settings that change."""
     entries = _entries_in_settings(bucket, settings)
     policy = rules_of(bucket, settings).policy
+    # Clear a suspended public ACL too, or it would return when the public access block is lifted.
     changes = {IGNORED_ACL: ""} if IGNORED_ACL in settings else {}
     if acls.mode_of(settings) == "on":
         # Not "off": private files would be public as soon as the bucket is opened again.

@@ -134,6 +134,7 @@ class Restorer(NamedTuple):
             # An earlier attempt, or another restore, may have done it.
             current, current_id = await self._current(name)
             if await self._is_restored(file, current):
+                # That attempt may have failed before it stored its event notification.
                 await self.gateway.resend_event(write, current)
                 return current_id
             raise

@@ -391,6 +391,7 @@ def _checked_member(member: kinship.Member) -> GossipMember:
         info = msgspec.structs.replace(info, zone="")
     if not all(is_node_name(name) for name in (info.machine, info.disk) if name):
         info = msgspec.structs.replace(info, machine="", disk="")
+    # Port 1 is a placeholder: only the host is checked here.
     if not is_address(joined(info.host, 1)):
         info = msgspec.structs.replace(info, host="")
     host = info.host or split_address(member.addr)[0]

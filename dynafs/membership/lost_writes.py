@@ -139,6 +139,7 @@ class LostWrites:
         if not (disk.is_lost and disk.must_refill):
             return
         disk.loss.is_shared |= refilling.chunks
+        # A peer whose records were already copied here had them when it mattered.
         if refilling.records and peer not in (*disk.pulled, *disk.loss.companions):
             disk.loss.companions.append(peer)
 

@@ -144,6 +144,7 @@ class RingConsensus:
                 was_merged = self.state.version > max(state.version, mine.version)
                 has_fork |= was_merged or self.is_split
                 if answer.message.is_reliable:
+                    # If this peer has shut this node out because of a ring that it no longer has, serve again.
                     self._register.note_accepted(node, state.version)
                 replies[node] = answer.message
                 self.heard_from.add(node)
@@ -200,6 +201,7 @@ class RingConsensus:
             # A voter that abstains takes part in unanimous ballots, so ordinary and unanimous attempts alternate.
             is_unanimous = is_recovery or (proposal.has_abstention and not is_unanimous)
             highest_ballot = max(highest_ballot, proposal.seen, proposal.ballot)
+            # Pause for a random time, so that competing proposers stop outbidding each other.
             longest_pause_s = PAUSE_S_MAX * (attempt + 1) / ATTEMPTS_MAX
             await asyncio.sleep(longest_pause_s * self._clock.random_bytes(1)[0] / 255)
         raise RingUndecided(state.version, voters)
@@ -292,6 +294,7 @@ class RingConsensus:
     async def _announce(self, others: Sequence[str], state: bytes) -> None:
         """Send a decided state to the other nodes."""
         calls = [asyncio.ensure_future(self._call(node, LearnRing(), state)) for node in others]
+        # Half of the others make a majority with this node.
         await wait_for_enough(calls, lambda: 2 * sum(map(has_replied, calls)) >= len(others), LEARN_GRACE_S)
 
     async def _call_all(self, nodes: Sequence[str], request: Question[R], body: bytes) -> list[Answer[R] | DynafsError]:

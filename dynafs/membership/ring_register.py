@@ -102,6 +102,7 @@ class RingRegister:
         past = store.fact(HISTORY_FACT)
         #: earlier rings, oldest first
         self.history = () if past is None else decode_stored("history of the ring", _decode_history, past)
+        # A snapshot's abstention is from an earlier loss, and does not cover the votes that were lost now.
         silence = None if disk.is_rolled_back else store.fact(SILENCE_FACT)
         #: last version without a vote from this node; None unless it recovered from a lost disk
         self._abstains_to = None if silence is None else decode_stored("silence", int, silence)
@@ -340,6 +341,7 @@ class RingRegister:
         """
         if state.version == 1 and self._disk.is_first:
             self._has_served_before = True
+        # The state may be a guess, from which this node has to fork before it compares the two.
         if state.unmet and self.state.version == 1:
             await self._change(lambda mine: self._set_apart(mine, state))
         await self._change(lambda mine: self.forks.successor(mine, state, peer))

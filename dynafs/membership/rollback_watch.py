@@ -154,6 +154,7 @@ class RollbackWatch:
 
     async def _report_changes(self) -> None:
         """Run one round: store pending findings, take a new position if needed, and report to the next few peers."""
+        # This raises if the data directory was removed, replaced or unmounted.
         self._progress.check_in_place()
         self._lost_writes.update_file()
         await self._disk.keep_loss()
@@ -241,6 +242,7 @@ class RollbackWatch:
             passed.set_result(None)
         self._clear_doubt()
         self.positions.note_generation(peer, reply.generation)
+        # A stopping node gets no further reports, so it takes the peer's position from the reply.
         if is_stopping and reply.mine is not None:
             self.positions.note(peer, Position(*reply.mine))
             self.positions.note_predecessor(peer, Position(*reply.mine), reply.own_predecessor)

@@ -117,6 +117,7 @@ class CheckpointWriter:
         self._settings = settings
         #: whether shared tables are being copied, which should neither pause nor stop
         self.is_separating = False
+        # Pinned paths keep leading to these directories even if others take their place.
         self._data = directory.pin()
         self._snapshot_folder = directory.pin(directory.index_home) / SNAPSHOT_FOLDER
         self._draft = self._data / CHECKPOINTS_FOLDER / "draft"
@@ -150,6 +151,7 @@ class CheckpointWriter:
             if previous is not None:
                 # Expired checkpoints must not take the room of the new one.
                 self._prune(previous, now_ms)
+                # An interrupted run may have left tables that are still shared with the index.
                 yield from self._separate()
             # The snapshot itself writes, and a failed write makes the index reopen.
             usage_max = self._settings.reserve_mark if previous else self._settings.soft_mark
@@ -202,6 +204,7 @@ class CheckpointWriter:
         for table in target.glob("*.sst"):
             # RocksDB reads filters and block indexes when it opens the copy, holding the interpreter lock.
             yield len(read_end(table, TABLE_END_BYTES))
+        # Reading needs a folder for symbolic links. None stands for the system's temporary directory.
         yield from read_all_rows(target, self._draft if _allows_symlinks(self._draft) else None)
 
     def _usage(self, added_bytes: int) -> float:

@@ -493,6 +493,7 @@ class ChunkBatch:
         """Queue a reference for collection, and mark it as released by setting its time to a special, low value."""
         held = self._reference(write.chunk_id, write.upload_id)
         since_ms = GUESSED_MS if write.is_guess else 0
+        # The time only falls, so a guess never overwrites the record of a real delete.
         if held is not None and held.since_ms > since_ms:
             self._refer(write.chunk_id, write.upload_id, held.key, since_ms)
             enqueue(self.writes, write.chunk_id + write.upload_id)
@@ -549,5 +550,6 @@ def _has_checksum(write: PutChunk, sums: BlockSums | None) -> bool:
     """Return whether a body has the checksum that its sender computed. If not, the hash decides."""
     if write.checksum is None:
         return False
+    # Mode 0 keeps the interpreter lock. Only small bodies have no block checksums to take the CRC from.
     crc = crc32c(write.body, gil_release_mode=0) if sums is None else sums.crc
     return transfer_checksum(write.chunk_id, crc) == write.checksum

@@ -291,6 +291,7 @@ class ChunkReader:
         log.warning("chunk.quarantined", chunk=chunk_id.hex(), segment=place.segment, offset_bytes=place.offset)
         # If the disk rejects this write, the next read of the replica detects the damage again.
         quarantined = self._submit(Quarantine(chunk_id, self._loop.create_future(), place))
+        # So only retrieve the error, which keeps asyncio from logging it.
         quarantined.add_done_callback(lambda done: done.cancelled() or done.exception())
         quarantined.add_done_callback(lambda _: self.on_damage())
         return ChunkCorrupt(

@@ -167,6 +167,7 @@ class ChunkTable:
             write.future.set_exception(error.with_traceback(None))
             return write.future
         self._marks.add(len(body))
+        # While chunks arrive, the open segment keeps its preallocated space.
         self.segments.note_put()
         return self._submit(write)
 
@@ -265,6 +266,7 @@ class ChunkTable:
             self._segments.close_segment(number)
         moved_sizes = [write.size_bytes for write in writes if isinstance(write, MoveChunks)]
         if moved_sizes:
+            # Compaction must work on a full disk, so it may use the node's reserved space (`ballast`).
             self._disk.make_room(sum(moved_sizes))
         try:
             self._append(batch, self._segments.new, is_synced=self._is_synced)
@@ -278,6 +280,7 @@ class ChunkTable:
                 self._worker.call_soon(self._marks.note_refusal)
             raise
         if batch.removed:
+            # Remember the highest number, so that the number of a removed segment is never used again.
             batch.writes.put("node", LAST_SEGMENT_KEY, b"%d" % self._segments.last_number)
         batch.settle()
         changed = batch.changed_places()
@@ -293,6 +296,7 @@ class ChunkTable:
         if (self._is_synced and batch.must_sync) or batch.removed or batch.truncated:
             self._index.sync()
         self._sums.put_back(batch.trees.applied())
+        # Confirm nothing if the data directory was removed, replaced or unmounted meanwhile.
         self._progress.check_in_place()
         self._progress.has_changed = True
         # Free these bytes only now that no durable index row refers to them.

@@ -182,6 +182,7 @@ class CommitLane(Generic[P]):
                 self._worker.pause(rest_s)
             self._batch = batch
             self._batch_bytes = 0
+            # Every write is an `object`, so this takes all kinds.
             self._fill(object)
         return bool(batch)
 

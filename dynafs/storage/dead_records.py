@@ -103,6 +103,7 @@ class DeadRecords:
         elif len(self._recent) >= RECENT_MAX:
             self._update()
         elif self._marks.was_full:
+            # On a full disk, even one dead record is worth a compaction.
             self.on_dead()
 
     def save(self) -> None:

@@ -55,7 +55,8 @@ class DuplicateChecks:
         """Return whether a committed write is a put of a stored chunk. Its future then resolves after the check."""
         if not isinstance(write, PutChunk) or write.duplicate_of is None:
             return False
-        # The body of a cancelled put does not count against any budget.
+        # Skip a cancelled put. Nobody relies on it, and a check would keep its body in memory although the node no
+        # longer counts that towards its limit for requests in flight.
         if not write.future.cancelled():
             task = self._loop.create_task(self._check(write, write.duplicate_of))
             self._running.add(task)
@@ -73,14 +74,18 @@ class DuplicateChecks:
         """Compare the stored copy with the put's body. Replace it if it differs and the body matches the hash."""
         if await self._disk.read(self._is_intact, write, place):
             return
-        # A checksum is not enough to prefer the body to a stored copy.
+        # The put may have verified the body only by its sender's checksum. To replace a copy, its hash must match.
         if (actual := checked_id(write.chunk_id, write.body)) != write.chunk_id:
             raise ChunkMismatch(write.chunk_id.hex(), actual.hex())
         # A copy that was moved or replaced in the meantime must not be quarantined.
         if self._disk.index.chunk(write.chunk_id) == place:
             self._quarantine(write.chunk_id, place)
-            # The file may be gone, and would take the good copy with it.
+            # The cause may be that the segment's file was deleted while it is open for appends. The new copy would then
+            # go into that same file and be lost, so close it first. This write is about no chunk, hence the empty id.
             await self._submit(CloseSegment(b"", self._loop.create_future(), place.segment))
+        # Put the body again; its hash was checked above. The first put has already stored the reference and any hint
+        # for hinted handoff. So do not store the hint twice, and if a delete has released the reference meanwhile,
+        # leave it released.
         again = replace(write, future=self._loop.create_future(), is_verified=True, hint=None, keeps_release=True)
         await self._submit(again)
 
@@ -89,6 +94,7 @@ class DuplicateChecks:
 
         Raises StoreError if the cause of a failed read is not damage, but for example a missing permission.
         """
+        # The header and a key of unknown length precede the chunk, so read back as far as the longest key needs.
         start = max(place.offset - ENTRY_HEADER_SIZE_BYTES - KEY_SIZE_BYTES_MAX, 0)
         try:
             # Check that the file exists: one that was removed can still be read through an open descriptor.
@@ -98,6 +104,7 @@ class DuplicateChecks:
                 return False
             return self._files.read_uncompressed(place) == write.body
         except (OSError, StoreFailed) as error:
+            # An obstacle is a fault of the machine's setup. Any other error counts as damage.
             if obstacle_of(error) is None:
                 return False
             # The copy may well be intact, but the put must not rely on it.

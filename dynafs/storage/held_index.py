@@ -13,6 +13,13 @@ directory, and forgets the logs:
 - The operator copies the logs into `index/`. `hold_returned_files` links them into the held index too.
 - At the next start, `restore_held_index` finds the held index complete, and makes it the live one.
 
+The folder's name shows its state:
+
+- `aside-held` is temporary, and is deleted once the index has opened with all confirmed writes.
+- `aside-TIME-ID-lacks-RUN-COMMITS` is waiting for missing files. A file `returned` in it says that some have come, so
+  the next start checks whether it is complete.
+- `aside-TIME-ID` waits for nothing, and is only kept for the operator.
+
 A position names a commit by its run (one opening of the store) and its number in that run (`progress`). `home` is the
 directory that contains `index/`.
 """
@@ -104,6 +111,8 @@ def hold_returned_files(home: Path) -> None:
         for file in (*logs, *_returned_manifests(home / "index", held)):
             link = held / file.name
             if _is_other_file(link, file):
+                # The held index has another file of this name, such as a truncated manifest. The returned file replaces
+                # it.
                 _take_out(link)
             if not exists(link):
                 (aside / _RETURNED_FILE).touch(0o600)
@@ -123,7 +132,7 @@ def restore_held_index(home: Path) -> None:
         if not exists(aside / _RETURNED_FILE):
             continue
         if contains_position(home / "index", lacked):
-            # The whole index was put back, so the held one waits for nothing any more.
+            # The whole index was put back, so end the wait: rename the folder without its "-lacks-" suffix.
             _keep(aside)
         elif manifest := _complete_manifest(aside / "index", lacked):
             write_durably(aside / "index" / CURRENT_FILE, current_naming(manifest))
@@ -131,11 +140,15 @@ def restore_held_index(home: Path) -> None:
             shutil.rmtree(aside)
             return
         else:
+            # It is still incomplete. Do not open it again until more files have returned.
             (aside / _RETURNED_FILE).unlink()
 
 
 def _keep(folder: Path, suffix: str = "") -> None:
-    """Give the folder of a held index a permanent, unique name, so that no later start deletes it."""
+    """Give the folder of a held index a permanent, unique name, so that no later start deletes it.
+
+    suffix: "-lacks-RUN-COMMITS" if it is to wait for missing files. Any suffix of its old name is dropped.
+    """
     aside = folder.rename(folder.with_name(f"{ASIDE_PREFIX}{int(time.time())}-{secrets.token_hex(4)}{suffix}"))
     sync_directory(aside.parent)
     log.warning("store.set_aside", path=str(aside))
@@ -167,6 +180,7 @@ def _logs_of_run(index: Path, run: str) -> list[Path]:
         return []
     # A log with nothing but chunk entries names no run, but RocksDB would stop at the gap that it leaves.
     last = max(of_run)
+    # `run_key("")` is the prefix of every run's key, so it matches a log that names any run.
     earlier = [path for path in logs if path < last and not _contains(path, run_key(""))]
     return [*earlier, *of_run]
 
@@ -191,7 +205,7 @@ def _contains(path: Path, wanted: bytes) -> bool:
 
 def _complete_manifest(held: Path, lacked: Position) -> Path | None:
     """Return the manifest of a held index if that no longer lacks confirmed writes, else None."""
-    # After a truncated manifest, only the run of the position is known.
+    # After a truncated manifest, only the run of the position is known, so require its first commit.
     wanted = Position(lacked.run, 1) if lacked.commits == UNREACHABLE_COMMITS else lacked
     with closing(ReadOnlyIndex(held)) as index:
         return index.manifest if index.would_open_with(wanted) else None

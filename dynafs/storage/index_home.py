@@ -5,12 +5,20 @@ generation is a random id that a data directory renews after each loss of writes
 
 Two devices can be lost, swapped or restored independently, but an index is only valid with its own segment files. So
 `owner.json` beside a separate index names the node and the generation of its data directory. If both match, the two
-directories are "paired". Otherwise a start decides as follows:
+directories are "paired". An unpaired index is still the right one if it "has the last write": it contains the last
+commit that the data directory has recorded as confirmed. `has_index_of` accepts either proof.
 
-- If the index belongs to another node, the start is refused.
-- If the data directory is empty, its disk counts as lost, and the index is moved into an `aside-*` folder. The index is
-  brought back if its data directory returns.
-- Any other index of this node is kept, whatever its generation, since it may have the last copy of its records.
+A start has three steps, of which the first two change nothing:
+
+1. `check_directories` refuses missing mounts, wrong permissions and other programs' data.
+2. `check_index_home` refuses another node's index, and settings that point away from this node's index.
+3. `SplitDirectory` opens a separate home. If it is not paired, the first of these cases applies, and then it is paired:
+   - The data directory is empty. Its disk counts as lost, and the index is moved into an `aside-*` folder.
+   - The index has the last write, and is used.
+   - An index in an `aside-*` folder has the last write, as when a lost data disk returns. It replaces the present
+     index, which is moved aside in turn.
+   - No index has it. The present one is used, since it may have the last copy of its records, and the node checks for
+     lost writes.
 
 Other modules detect that one device was restored to an older state: `position_file` for the index, and `lost_files` for
 the segments.
@@ -82,6 +90,7 @@ def has_index_of(home: Path, data: Path, identity: Identity | None) -> bool:
     """Return whether `home` has the index of a data directory. Raises StoreRefused."""
     if identity is None or not data_files(home / "index"):
         return False
+    # During a move, both homes may have an index. Only the one that the identity names counts.
     if exists(home / MOVING_FILE) and home.resolve() != Path(identity.index_dir or data).resolve():
         return False
     return home == data or _is_paired(home, identity) or _has_last_write(home / "index", data)
@@ -110,6 +119,7 @@ def _read_owner(home: Path) -> _Owner | None:
 
 
 def _write_owner(home: Path, identity: Identity, *former: str) -> None:
+    """Write an owner file that accepts the identity's generation, and any `former` ones."""
     owner = _Owner(identity.cluster, identity.node, [*former, identity.generation])
     write_durably(home / OWNER_FILE, msgspec.json.encode(owner))
 
@@ -141,6 +151,7 @@ def _former_home(settings: Settings) -> Path | None:
     identity = read_identity(data, settings.cluster.id, settings.node.name)
     if home != data:
         _check_owner(home, settings.cluster.id, settings.node.name)
+    # The index also carries its node's name, which exposes one that was copied from another node.
     check_index_name(home / "index", settings.cluster.id, settings.node.name)
     if identity is None or has_index_of(home, data, identity):
         return None
@@ -153,6 +164,7 @@ def check_directories(settings: Settings) -> None:
     data = Path(settings.node.data_dir)
     # Check the mounts first. A bare mount point often belongs to root, and would be reported as a wrong permission.
     check_mounts(data, settings.storage, may_be_nested=bool(settings.node.machine))
+    # `dict.fromkeys` drops the duplicate if the index is in the data directory.
     for home in dict.fromkeys((data, index_home_of(settings))):
         check_no_other_store(home)
         check_access(home)
@@ -191,7 +203,10 @@ class SplitDirectory(DataDirectory):
         _write_owner(home, self.identity)
 
     def _find_own_index(self) -> bool:
-        """Put the index in place that has this directory's last confirmed write; return False if there is none."""
+        """Put the index in place that has this directory's last confirmed write; return False if there is none.
+
+        If the present index lacks that write, the newest one in an `aside-*` folder that has it takes its place.
+        """
         if _has_last_write(self.index_path, self.path):
             return True
         for aside in reversed(displaced_indexes(self.index_home)):
@@ -226,9 +241,11 @@ def _open_unchecked(settings: Settings, new_generation: str) -> DataDirectory:
     home = index_home_of(settings)
     kind = DataDirectory if home == data else SplitDirectory
     directory = kind(data, settings.cluster.id, settings.node.name, new_generation, home)
+    # The identity names this home now, so a move to it is over.
     with suppress(OSError):
         (home / MOVING_FILE).unlink()
     try:
+        # If an earlier start found index files missing, and they were put back, return to that index.
         restore_held_index(home)
     except BaseException:
         directory.close()
@@ -272,6 +289,7 @@ def move_index(settings: Settings, new_generation: str) -> Path | None:
         draft = draft_copy(former / "index", home, stack)
         for path in (former, home):
             write_durably(path / MOVING_FILE, b"")
+        # Any index that is already at the destination is kept for the operator.
         move_aside(home / "index")
         if home != data:
             _write_owner(home, identity)

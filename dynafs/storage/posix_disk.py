@@ -164,6 +164,7 @@ class DirectFile(PosixFile):
             return super().write(buffers, offset)
         unaligned_bytes = -offset % ALIGNMENT_BYTES
         if unaligned_bytes:
+            # A direct write must start at an aligned offset, so the bytes up to there go through the page cache.
             written = super().write(list(first_bytes(buffers, unaligned_bytes)), offset)
             # Left to the sync, these pages would send the head of a hard disk back, and then forward again.
             start_writeback(self._fd)
@@ -319,12 +320,14 @@ class PosixDisk:
         self._has_separate_index = directory.index_home != directory.path
         self._index_home = directory.pin(directory.index_home) if self._has_separate_index else self._path
         position = directory.open_position()
+        # Preserve the index's files first: if some are missing, RocksDB deletes others when it opens.
         hold_index(directory.index_home, position.noted)
         try:
             index_path = self._index_home / directory.index_path.name
             self.index = RocksIndex(index_path, settings.cache_size_bytes, settings.write_buffer_size_bytes)
         except StoreFailed as error:
             raise StoreFailed(error.message.replace(str(self._index_home), str(directory.index_home))) from error
+        # The node's name in the index lets a later start recognize another node's.
         name_index(index_path, directory.identity)
         # Compaction needs space on the device of the segments.
         self._ballast = Ballast(self._path / BALLAST_FILE, 0) if self._has_separate_index else self.index.ballast
@@ -408,6 +411,7 @@ class PosixDisk:
         """Close everything and release the directory."""
         self._readers.shutdown()
         with suppress(OSError):
+            # RocksDB would delete any lost index files that an operator has put back meanwhile (`held_index`).
             hold_returned_files(self._index_home)
         self.index.close()
         self._ballast.close()

@@ -193,6 +193,7 @@ class RecordTable:
         self._found.drop_all(records)
         for watched in self._watches:
             watched.update(records)
+        # This write only groups its parts, so it has no family, key or data.
         self._lane.submit(RowWrite("", b"", b"", future, parts=parts))
         return future
 
@@ -239,6 +240,7 @@ class RecordTable:
             return
         key = write.key
         if write.is_applied and not write.is_new and key in self._durable:
+            # The replaced record takes space in the index until it is compacted.
             self.dead.note(key, len(self._durable[key]))
         is_latest = self._unwritten.get(key) is write
         if error is not None and write.is_applied:

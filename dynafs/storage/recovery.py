@@ -292,6 +292,7 @@ def _next_magic(file: SegmentFile, offset: int) -> int | None:
             return offset + found
         if len(piece) < len(MAGIC):
             return None
+        # Let the reads overlap, in case the magic bytes lie across their boundary.
         offset += len(piece) - len(MAGIC) + 1
     return None
 

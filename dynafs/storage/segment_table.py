@@ -115,6 +115,7 @@ class SegmentTable:
         self._timer = None if is_quiet else self._loop.call_later(QUIET_S, self._check_quiet)
         if is_quiet:
             released = self._submit(Chore(b"", self._loop.create_future(), writer.release_preallocated))
+            # A failure is harmless. Retrieving it keeps asyncio from logging it.
             released.add_done_callback(lambda done: done.cancelled() or done.exception())
         number, offset = self._watched
         if writer.number != number:
@@ -215,6 +216,7 @@ class SegmentTable:
     def _usage(self, sizes: dict[int, int], live: dict[int, Live], growing: set[int]) -> list[SegmentUsage]:
         """Build the usage of each segment from a snapshot of the file sizes, the ledger and the open segments."""
         assert all(min(total.chunks, total.stored_bytes) >= 0 for total in live.values()), "the ledger has lost count"
+        # No segment has the number 0, so none is busy while the node is quiet.
         busy_number = 0 if self._timer is None else self._files.new.number
         return [
             SegmentUsage(

@@ -169,6 +169,7 @@ class SegmentWriter:
             self._file = self._medium.create(self.number)
         except OSError as error:
             if isinstance(error, FileExistsError):
+                # Another program has put a file with this number here.
                 self.on_changed()
             else:
                 self._on_closed(self.number)

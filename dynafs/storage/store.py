@@ -57,6 +57,7 @@ class LocalStore:
             # The index is on another device, so the data disk alone may have been restored to an older state.
             self.progress.doubt = Doubt.CHUNKS_BEHIND
         recovered = recover(disk.index, disk.segments)
+        # These three are derived from the records and chunks, and are built only if missing or outdated.
         build_trees(disk.index)
         build_listing_rows(disk.index)
         build_counts(disk.index)
@@ -82,6 +83,7 @@ class LocalStore:
         log.info("store.opened", recovered=recovered)
 
     def _on_reopened(self) -> None:
+        # If the index has lost confirmed writes, this keeps the store from confirming any more.
         self.progress.check_reopened()
         # Unsynced index entries may be lost with a failure; the segments still contain them.
         recover(self._index, self._disk.segments)

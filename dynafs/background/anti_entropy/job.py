@@ -111,6 +111,7 @@ class AntiEntropy:
 
     def on_peer_up(self) -> None:
         """Run soon: the peer may have missed writes."""
+        # Make the comparison due, or `_may_wait` could skip this run.
         self._due_s = -math.inf
         self.job.run_soon(self.job.jittered(self._after_return_s))
 
@@ -125,6 +126,7 @@ class AntiEntropy:
             return
         self._left_out = {}
         self._due_s = self._clock.monotonic_s() + self._interval_s
+        # Forget which uploads the last run found alive.
         self._exchange.begin()
         began_s = self._clock.monotonic_s()
         self._catching_up = set(filter(self._cluster.is_up, self.behind))

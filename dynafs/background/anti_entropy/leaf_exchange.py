@@ -145,6 +145,7 @@ class LeafExchange:
             for node, chunk_id in sends
         )
         await self._window.run(self._job, moves)
+        # Each transfer has reported its own share of the progress. Without any, it is reported here.
         self._job.progress.advance(0 if sends else progress)
 
     async def _chunk_receivers(self, leaves: Collection[Leaf], refilling: Collection[str]) -> dict[bytes, list[str]]:

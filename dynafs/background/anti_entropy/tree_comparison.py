@@ -122,6 +122,7 @@ class TreeReader:
 
         differs = await descent.find(self._batch_leaves())
         if self._job is not None:
+            # The total is 1, because each batch reports its fraction of the whole (`batch.part`).
             self._job.progress.begin(kind, 1 if differs else 0)
         if differs:
             await gather_bounded((work_on_batches() for _ in range(BATCHES_MAX)), BATCHES_MAX)

@@ -184,11 +184,13 @@ class Checkpointer:
             shown = job.status.progress or 0
             job.progress.advance(max(reached - shown, 0))
 
+        # A checkpoint that is in progress may still contain what the compaction has removed.
         await self.give_way()
         job.progress.begin("checkpoint", 1)
         await run_to_end(self._job, show)
 
     def _on_ring(self, before: RingState, state: RingState) -> None:
+        # With N > 1, the run removes the checkpoints, including those that were taken on request.
         if before.ring != state.ring and (self._interval_s or state.ring.n > 1):
             self._job.run_soon()
 
@@ -212,6 +214,7 @@ class Checkpointer:
         self._lacks_room = False
         renewals = self._renewals
         try:
+            # This raises if the data directory was removed, replaced or unmounted.
             self._disk_progress.check_in_place()
             if job.is_requested or not await self._is_current():
                 await self._take(job)

@@ -184,11 +184,13 @@ class Compactor:
             usages = await self._free()
             if self._is_thorough:
                 self._thorough_s = now_s
+                # Also compact a few slices that are below every threshold.
                 await self._noting(self.index.compact_spare())
         finally:
             self._is_freeing = False
             self._is_hurried = False
             metrics.dead_bytes.set(self.dead_bytes or 0)
+        # The checkpoint, a backup of the index, still holds what was freed, and may be worth replacing.
         await self._noting(self.index.update_copy())
         if job.has_error and self._store.reached_mark():
             # What was freed in one place may be the room that another has lacked.
@@ -294,6 +296,7 @@ class Compactor:
     async def _reclaim(self, usage: SegmentUsage, *, is_owed: bool) -> bool:
         """Rewrite one segment if that is still worthwhile; return whether it was removed."""
         if is_owed:
+            # The second argument is the dead share that the segment must have. `_choose_owed` has judged that.
             return await self._segments.reclaim(usage, 0.0)
         # If a backup has a hard link to the file, it stays, and the copy of its chunks would only take more space.
         is_urgent = self._is_urgent and not await self._store.is_segment_shared(usage.number)
@@ -306,11 +309,14 @@ class Compactor:
         loop = asyncio.get_running_loop()
         until_s = loop.time() + COMPRESSION_TURN_S
         compressible = [usage for usage in usages if may_compress(usage) and _may_close(usage)]
+        # A busy segment is still getting new chunks.
         promising = self._unpinned([usage for usage in compressible if job.is_requested or not usage.is_busy])
         job.progress.begin("segments", len(promising))
         for usage in promising:
+            # Compression writes before it frees, and the last free space is for deletes.
             if self._store.reached_mark() == "reserve":
                 return
+            # A caller of `free_now` is waiting for the next run.
             if self._demand_count:
                 job.run_soon(SOON_S)
                 return

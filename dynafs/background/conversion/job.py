@@ -150,6 +150,7 @@ class Conversion:
                 await self._compactor.free_soon(bytes_by_outcome[Outcome.CONVERTED])
             if self._cluster.view is not view:
                 return
+            # Tell the backlog which segments need another run, and which chunks stay whole and need no second look.
             has_failures = bytes_by_outcome.total() < sum(piece.stored_bytes for piece in pieces)
             if bytes_by_outcome[Outcome.PENDING] or has_failures:
                 backlog.note_unsettled(pieces[0].segment)
@@ -208,6 +209,7 @@ class Conversion:
             if self._cluster.view is not view:
                 return
             self._show(view, backlog)
+            # With the code off, the piece is a fragment of a larger chunk. Both forms are in memory at once.
             chunk_bytes = piece.size_bytes * (1 if view.is_coding else DATA_SLOTS)
             yield Move(work=partial(convert, piece), size_bytes=piece.size_bytes, memory_bytes=2 * chunk_bytes)
 

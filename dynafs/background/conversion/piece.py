@@ -112,6 +112,7 @@ class PieceConverter:
         places = view.slots(chunk_id) if view.is_coding else [Place(owner, chunk_id) for owner in view.owners(chunk_id)]
         if down := [node for node, _ in places if not self._cluster.is_up(node)]:
             raise PeerUnreachable(down[0], "the conversion waits for it")
+        # A node that was removed from the ring first keeps a copy of its store: it may have last replicas.
         await self._rescue.before_removal()
         presence = await self._confirm(view, places, reference)
         if presence.nearly_full:
@@ -139,6 +140,7 @@ class PieceConverter:
         body = await self._read(chunk_id, reference)
         if not view.is_coding:
             return {chunk_id: body}
+        # Once a fragment exists, the conversion is completed even if the chunk compresses well.
         if not presence.present and stays_whole(body, self._store, view.n):
             return None
         fragments = await self._transfers.compute(encode_proven, chunk_id, body)

@@ -6,6 +6,13 @@ items. The items that are due are deleted in *waves*: groups of deletes that sha
 The rules and the time are read again before each wave, and each delete is judged again by them. A rule that deletes
 more than before takes effect only after a wait (`files.dated_rules`). The pass sees only the clauses that are in force,
 and nothing else enforces that wait.
+
+Each node reads its own records, and judges the files of which it is the first owner that is up. (With a quorum listing,
+each node would ask all others for all files.) A record may be outdated, or a client may replace the file just then. So
+a delete requires exactly the version that was judged, and the tags that made it due. In a versioned bucket, it adds a
+delete marker. A node whose clock is far ahead deletes nothing, because other nodes check its time first.
+
+Tested in the simulator: clients replace files while all nodes apply a rule to them.
 """
 
 import asyncio
@@ -133,6 +140,7 @@ class BucketPass:
         try:
             await self._read_clock()
             self._plan_end_of_wait()
+            # This only sets up the progress report.
             await self._own.begin(self._bucket)
             for stage, (kind, pages) in enumerate(stages.items()):
                 if (after := start.after(self._bucket, stage)) is not None:
@@ -163,6 +171,7 @@ class BucketPass:
                     after = path
                     yield path
                 return
+            # Discard the waiting deletes. The new listing finds and counts again those that are still due.
             self._pace.backlog.run.due -= self._waves.count
             self._waves = Waves(self._services.committer.bulk, width=1)
 
@@ -210,7 +219,9 @@ class BucketPass:
     async def _run_wave(self) -> None:
         """Read the rules and the time again, and run the next wave. Raises _ListingOutdated after a pause."""
         self._pace.job.status.queued = self._waves.count
+        # `deleting` asks the other nodes whether an operator has paused the job, and keeps to its pace.
         async with self._pace.deleting():
+            # In this context, the reads do not count as client requests, for which jobs slow down.
             with self._services.committer.bulk.sharing():
                 await self._read_rules()
             await self._read_clock()

@@ -1,26 +1,14 @@
-"""Lifecycle: deletes what the rules of buckets name (`files.lifecycle`), and nothing else.
+"""The `lifecycle` job: stores the lifecycle rules of buckets, and decides when each bucket's rules are applied.
 
-Problem: a file may be replaced at the moment at which it is due, clocks are apart, and the node that judges a file may
-lack its newest version.
-
-Rule: each node goes through its own records a page at a time, and judges the files of which it is the first owner that
-is up. It deletes exactly the version that it has judged, so a newer one stays, whichever node has it. A file stays
-`GRACE_MS` longer than its rule says, so that clocks may be apart by minutes. A node whose clock is far ahead deletes
-nothing, because other nodes check it first. In a versioned bucket this adds a delete marker; the nodes divide its
-noncurrent versions among them by ranges of names (`versions`).
-
-Tags of a versioned file change in place, so the delete also requires the tags that made the file due.
-
-A run takes the buckets in their order (`bucket_pass`). One whose rules have just changed comes first, also in the
-middle of another one, since its rules may be the cure for a full disk.
+A run takes the buckets in the order of their names, and saves a `Bookmark`, from which it continues after a restart.
+For each bucket, a `BucketPass` finds and deletes what is due. A bucket whose rules have just changed comes first, even
+in the middle of another one, since its rules may be the cure for a full disk.
 
 Two delays guard against mistakes. A rule that deletes more than before *waits* before it takes effect (`waits`), and
 the job is *held* for some minutes after the node starts (`pauses`). Both are skipped if an operator *requests* a run,
 or if a user *orders* the rules of one bucket to be applied now.
 
-Alternatives: listing a bucket at a quorum finds the same files, but each node would ask all others for all rows.
-
-Tested in the simulator: clients replace files while all nodes apply a rule to them.
+All nodes are told of changed rules. `changes.pending` collects them as {bucket: whether a user has ordered it}.
 """
 
 from collections.abc import AsyncIterator, Mapping
@@ -78,6 +66,7 @@ class LifecycleKeeper:
         self.job = jobs.add("lifecycle", self._apply, INTERVAL_S, within_s=WITHIN_S, frees_space=True)
         self._own = OwnFiles(cluster, store, self.job)
         self._pace = Pace(self.job, throttle, cluster.me, pauses)
+        # Postpone the job until the hold is over, and restore an operator's pause from before the restart.
         pauses.guard(self.job)
         self.changes = RuleChanges(cluster, services.settings, self._on_change)
         self.waits = RuleWaits(services, lister, clocks, self.changes, self.job)
@@ -100,6 +89,7 @@ class LifecycleKeeper:
         rules.check_for(await self._buckets.find(bucket))
         stored = stored_setting(SETTING, rules.stored)
         if rules.has_tag_or_size:
+            # Nodes of older releases do not know these filters.
             await self._upgrade.require(features.LIFECYCLE_FILTERS)
 
         def value(settings: Mapping[str, str]) -> str:
@@ -117,6 +107,7 @@ class LifecycleKeeper:
         Shortly after the node's start, only the changes that a user has ordered are applied.
         """
         start = Bookmark.of(job)
+        # During the hold, this call also schedules a regular run for its end.
         has_just_started = self._pauses.defers(job)
         try:
             if job.is_requested:
@@ -131,6 +122,7 @@ class LifecycleKeeper:
                 async with aclosing(self._pass(bucket, rules).run(start)) as bookmarks:
                     async for bookmark in bookmarks:
                         await bookmark.save(job)
+                        # Changed rules come first. If they were this bucket's, it has just had a whole pass.
                         done_buckets |= await self._apply_changed(bookmark)
                         if bucket in done_buckets:
                             break
@@ -141,9 +133,11 @@ class LifecycleKeeper:
         """Yield each bucket that has rules, with those rules and the dates on which they were set."""
         async for page in self.waits.ruled_buckets():
             if page:
-                # Ask the peers when clocks were behind, or files from those times would seem older than they are.
+                # A file that was written while a clock was behind has too early a date, and would expire too soon. Ask
+                # the peers for such periods, so that the pass can correct those dates.
                 await self._clocks.learn_early_dates()
             for bucket, record in page:
+                # `rule_dates.of` fills in missing dates, while `DatedRules.of` returns only what is stored.
                 rules = self._settings.rule_dates.of(record)
                 if rules != DatedRules.of(record.metadata):
                     # An older node has stored rules without dates, so they count from the last write of the record.
@@ -156,14 +150,15 @@ class LifecycleKeeper:
         """Apply the rules that have changed, and return their buckets.
 
         reached: the position of the regular run, which stays the stored one meanwhile.
-        only_ordered: whether to skip the changes that no user has ordered to be applied now.
+        only_ordered: whether to drop the changes that no user has ordered. They only lose their priority: the regular
+            runs after the hold read the rules of every bucket.
         """
         pending = self.changes.pending
         self.changes.pending = {}
         changed = [bucket for bucket, is_ordered in pending.items() if is_ordered or not only_ordered]
         for bucket in changed:
-            await self._clocks.learn_early_dates()
-            with suppress(NotFound):
+            await self._clocks.learn_early_dates()  # see `_ruled_buckets`
+            with suppress(NotFound):  # the bucket was deleted
                 rules = await self._settings.dated_rules(bucket)
                 async for _ in self._pass(bucket, rules).run(Bookmark()):
                     await reached.save(self.job)

@@ -119,6 +119,7 @@ class RuleWaits:
 
         What another client has stored meanwhile keeps waiting. Raises what `BucketSettings.update` raises.
         """
+        # Only clauses with stored dates can be confirmed, and an older node stores none.
         await self.store_dates(bucket)
         await self._settings.update(
             bucket, lambda settings: {SETTING: DatedRules.of(settings).confirming(rules).stored}

@@ -188,6 +188,7 @@ class Backstop:
             is_held = must_hold(asked)
             self._note_members(reports)
         if tally.chunks:
+            # Keep storing the running time until the newest orphan is due, so that restarts do not lose it.
             self._grace.count_until(tally.latest_s + ORPHAN_GRACE_S)
             tally.is_alarming = self._is_alarming(count, reports)
         if tally != self.tally:

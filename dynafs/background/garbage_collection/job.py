@@ -157,6 +157,7 @@ class GarbageCollector:
         may_expire = has_turn
         self.backlog.has_unchecked = False
         self.backstop.begin_run(has_turn=has_turn)
+        # `_triage` counts the misplaced chunks anew in each run.
         self._handoff.strays.begin_count()
         candidates = Candidates()
         # The candidates come from the rows of the queue after `start`, up to `end`.
@@ -178,6 +179,7 @@ class GarbageCollector:
                 may_expire = await self._remove_unused(candidates, start, end)
                 candidates = Candidates()
                 start = end
+        # Store the running time by which graces are measured, so that they continue after a restart.
         await self.grace.store()
         if candidates:
             await self._remove_unused(candidates, start, end)
@@ -306,6 +308,7 @@ class GarbageCollector:
         known = await self._uploads.find(
             ((reference.key, reference.upload_id) for reference in asked), self._cluster.owners_and_fallbacks
         )
+        # Members that were out before or after the lookup may not have been asked.
         if out := view.out | self._cluster.view.out:
             unheld = [reference for reference in asked if not known.stored_on[reference.key, reference.upload_id]]
             known.unsure.update(
@@ -335,6 +338,7 @@ class GarbageCollector:
         start, end: the candidates' part of the queue.
         """
         if not self.job.is_requested:
+            # Wait for the agreed start, so that each member reads its records once for all collectors.
             await self._schedule.wait_to_ask()
         # A former member may have records of its own, which the scan would not read.
         if not await self._rescue.may_collect():
@@ -345,6 +349,7 @@ class GarbageCollector:
         except DynafsError as error:
             self.job.note(error)
             return False
+        # The duration of this scan sets the pause before the next one.
         self._schedule.note_work("collector", began_s)
         if await self._drop_or_mark(candidates, start, end):
             await self._drop_marked(candidates, start, end)

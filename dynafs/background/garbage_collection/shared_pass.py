@@ -93,6 +93,7 @@ class _Batch:
             for request in self._by_partition.get(partition_of(chunk_id, self._partition_count), ()):
                 shares.setdefault(request, []).append(chunk_id)
         for request, share in shares.items():
+            # A collector that is ahead of the batch has this use already.
             if cursor > request.after:
                 ids = b"".join(share)
                 request.uses.append(Use(use.key, use.upload_id, ids))
@@ -201,6 +202,7 @@ class SharedPass:
                 return False
         self._expected_peers = set()
         self._wait_count = 0
+        # Collectors ask just before the agreed start of a scan. Wait for it, so that all are in one batch.
         await self._schedule.wait_to_read()
         return True
 
@@ -224,6 +226,7 @@ class SharedPass:
                 if now_s >= deadline_s or batch.is_full or cursor.key >= stop:
                     break
                 if now_s - resumed_s >= TURN_S:
+                    # Work only for the throttle's share of the time: at a quarter, rest three times as long.
                     pause_s = (now_s - resumed_s) * (1 / self._throttle.share() - 1)
                     if is_routine:
                         pause_s = max(pause_s, self._allowance.end_step())
@@ -232,6 +235,7 @@ class SharedPass:
                     resumed_s = self._now_s()
         for request in requests:
             request.after = max(request.after, cursor)
+        # The duration of this scan sets the pause before the next one.
         self._schedule.note_work("member", began_s)
 
 

@@ -124,6 +124,7 @@ class Handoff:
         count = 0
         size_bytes = 0
         async for page in self._hints.pages_for(target):
+            # With 0 bytes, this only waits while the job is paused or over its rate limit.
             await job.admit(0)
             peers = set(await self._rescue.checked_peers())
             left = dict.fromkeys(page)
@@ -142,6 +143,7 @@ class Handoff:
                 for hint, size in zip(due, await self._sizes_of(due), strict=True)
             )
             await self._window.run(job, moves)
+            # Have compaction free the space of the dropped copies.
             await self.strays.pass_on()
             count += len(left)
             size_bytes += sum(hint.size_bytes for hint in left)
@@ -312,6 +314,7 @@ class Handoff:
         """
         if self._cluster.me not in self._owners(hint):
             return False
+        # Two are enough to tell whether there is more than one.
         references = await self._store.references_to([hint.chunk_id], 2)
         return len(references) == 1 and references[0].has_ended
 
@@ -355,6 +358,7 @@ class Handoff:
             return
         if not hint.chunk_id:
             if (data := self._store.read_record(hint.key)) == self._store.latest_record(hint.key):
+                # A running scan of garbage collection could miss a record that moves. This makes it start over.
                 self._hints.note_handoff()
                 await self._store.put_record(hint.key, b"")
                 self.strays.note_dropped(len(data))
@@ -386,6 +390,7 @@ class Handoff:
                 key for key, data in held.items() if data == store.read_record(key) == store.latest_record(key)
             ]
             if removable:
+                # As in `_drop_copy`, a running scan of garbage collection must start over.
                 self._hints.note_handoff()
                 await asyncio.gather(*[store.put_record(key, b"") for key in removable])
                 self.strays.note_dropped(sum(len(held[key]) for key in removable))
@@ -415,6 +420,7 @@ class Handoff:
 
     async def hint_record(self, key: bytes) -> None:
         """Create hints for a local record that other nodes own."""
+        # `_add_hints` fills in the empty target. `is_counted` keeps the hints from expiring.
         await self._add_hints(Hint("", key, is_counted=True), self._cluster.owners(file_hash(key)))
 
     async def hint_chunk(self, reference: Reference) -> bool:

@@ -32,14 +32,18 @@ async def verify_leftovers(job: Job, store: Store, view: RingView, node: str) ->
     is_intact = True
     if not gained or store.fact(VERIFIED_FACT) == version:
         return True
+    # This is the placement as it was before the ring change.
     old_view = RingView(replace(view.state, step=Step.STABLE, next_ring=None))
     index_of = {partition: number for number, partition in enumerate(gained)}
     done = 0
     job.progress.begin("kept chunks", len(gained))
     async for chunk_id in _chunks_in(store, view, gained):
+        # Progress is counted in partitions.
         reached = max(index_of[view.partition_of(chunk_id)], done)
         job.progress.advance(reached - done)
         done = reached
+        # With erasure coding, a node can gain fragments in a partition of which it already owns other fragments or
+        # whole copies. Those are no leftovers: this change does not make the node their owner.
         if node in old_view.owners(chunk_id):
             continue
         await job.step()
@@ -56,11 +60,16 @@ async def verify_leftovers(job: Job, store: Store, view: RingView, node: str) ->
 
 
 async def _chunks_in(store: Store, view: RingView, partitions: Sequence[int]) -> AsyncIterator[bytes]:
-    """Yield the ids of the local chunks in some partitions, which are in ascending order."""
+    """Yield the ids of the local chunks in some partitions, which are in ascending order.
+
+    Each partition is a contiguous range of ids, so one cursor (`after`) moves forward through all of them. A page may
+    reach into later partitions. Their chunks are yielded at once, so the cursor never goes back.
+    """
     wanted = set(partitions)
     after = b""
     for partition in partitions:
-        # A leaf is the first two bytes of an id.
+        # The first two bytes of an id are the number of its Merkle tree leaf, so the first leaf gives the start of the
+        # partition. It is padded with two zeros, because `partition_of` reads four bytes.
         first_leaf = partition * leaves_per_partition(view.partition_count)
         after = max(after, first_leaf.to_bytes(2) + bytes(2))
         while view.partition_of(after) == partition:

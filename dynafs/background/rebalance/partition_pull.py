@@ -127,6 +127,8 @@ class PartitionPull:
         """Copy records, chunks and fragments once, and note which sources are done."""
         state = view.state
         me = self._cluster.me
+        # The pull skips chunks that are already here, so they are verified first. If one is damaged, the next run
+        # pulls, once the trees show it as missing.
         if not await verify_leftovers(self._job, self._store, view, me):
             return
         partitions = state.copy_pulls(me)
@@ -153,6 +155,7 @@ class PartitionPull:
                 self._sources[partition].add(node)
         errors = pull.errors | await self._fill(view)
         for node, error in errors.items():
+            # A source that lacks the new ring refuses the pull. Send it the ring for the next attempt.
             if isinstance(error, PeerRefused) and error.remote_code == RingBehind.code:
                 await self._send_ring(node, state)
 

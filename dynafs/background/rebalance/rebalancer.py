@@ -144,6 +144,7 @@ class Rebalancer:
             return
         job.run_soon(MOVING_INTERVAL_S)
         if view.state.step is Step.MOVING:
+            # Decide this node's open conditional writes before the new owners copy its records.
             await self._promises.settle(view)
             await self._puller.pull(view)
         leader = next((node for node in view.nodes if self._cluster.is_up(node)), None)

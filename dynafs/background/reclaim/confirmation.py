@@ -79,6 +79,7 @@ class Confirmation:
 
     async def _confirm(self) -> Answer[PinnedUploads]:
         """Answer a round: wait for this node's commits in flight, and name its pins."""
+        # A node that has missed a release would not know that it can free those chunks.
         self._releases.resend()
         is_drained = await self._is_drained()
         reply = PinnedUploads(is_drained, self._releases.is_sending, self._cluster.view.version)

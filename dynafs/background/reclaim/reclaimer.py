@@ -137,6 +137,7 @@ class Reclaimer:
         self._begin("confirming")
         clearance = await self._confirmation.clear(self._collector.grace.now_s())
         log.info("reclaim.confirmed", deleted_bytes=self._collector.backlog.size_bytes)
+        # With one replica, nodes keep backups of their indexes, which must not list the chunks that go next.
         await self._work(self.checkpoints.renew_all())
         self._begin("collecting")
         await self._work(self._collector.run_at_once(clearance))

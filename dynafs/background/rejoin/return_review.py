@@ -181,6 +181,7 @@ class ReturnReview:
         """
         cluster = self._cluster
         peers = [node for node in cluster.others if cluster.is_up(node) and node not in cluster.view.away]
+        # Send this node's ring to the peers, and compare only with those that then have it.
         informed_peers = await self._services.consensus.tell(peers)
         lost_disks = 0 if self._may_have_forked else await lost_in_fork(cluster, self._services.disk, informed_peers)
         if lost_disks:
@@ -231,6 +232,7 @@ class ReturnReview:
             await self._take(key, others.record)
             held = stored_record(self._store.latest_record(key))
         except Promised:
+            # A Paxos promise on this node refuses the other owners' record, so no merge can replace the local one.
             replaced = _Objection("the other replica nodes have replaced it", is_harmful=True)
             await self._withdraw(key, self._store.latest_record(key), others, replaced, own.time_max)
             return

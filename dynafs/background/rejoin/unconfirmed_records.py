@@ -76,6 +76,7 @@ class UnconfirmedRecords:
         whole = {node for node, answer in statuses.items() if answer.message.is_whole}
         owners_of = partial(self._owners, peers, whole, asks_all=asks_all)
         if not self._next_leaf and await self._has_lost_tree():
+            # Skip the descent, and scan every partition instead.
             self._next_leaf = LEAF_COUNT
             self._to_scan = set(range(self._cluster.view.partition_count))
         try:
@@ -178,6 +179,7 @@ class UnconfirmedRecords:
         self._batch_leaves = min(max(int(BATCH_ROWS / max(leaf_rows, 1)), 1), LEAVES_MAX)
         keys: list[bytes] = []
         for leaf, nodes in batch.peers.items():
+            # This node stands for "no owner to ask" (see `_plan`), so it confirms nothing.
             theirs = [{} if node == me else entries_at[node][leaf] for node in nodes]
             keys += _lacking(entries_at[me][leaf], theirs)
         if job is not None:
@@ -198,6 +200,7 @@ class UnconfirmedRecords:
                 await job.step()
 
     async def _estimated_records(self) -> int:
+        # Hashes fill all leaves evenly, so count the records of a few and scale up.
         sample = range(0, LEAF_COUNT, LEAF_COUNT // LEAVES_MAX + 1)
         leaves = await self._trees.read(RECORDS, self._cluster.me, sample)
         return sum(map(len, leaves.values())) * LEAF_COUNT // len(sample)

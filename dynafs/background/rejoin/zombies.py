@@ -160,6 +160,7 @@ class ZombieSweep:
                 assert evidence, "a version would be swept without the word of an intact owner"
                 assert not any(map(is_reapable, deleted)), "a tombstone would be swept"
                 zombies[key] = deleted
+                # Unless every other owner gave evidence, `lost_writes` may have to alert the operator.
                 self._disk.loss.has_unsure_removals |= len(evidence) < len(owners)
         if zombies:
             set_aside = self._rescue.keep_old_disk if self._cluster.is_member else self._rescue.keep

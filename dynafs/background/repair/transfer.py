@@ -103,6 +103,7 @@ class Transfers:
         """Raise StoreFull if this node may not fetch a chunk or fragment, or the record with this hash, now."""
         try:
             self._store.check_room()
+            # Data that a ring change brings may have to stop at a lower watermark.
             check_gain(self._cluster.view, self._cluster.me, self._store, place)
         except StoreFull:
             self.refusals += 1
@@ -158,6 +159,7 @@ class Transfers:
         except DynafsError:
             # The source's copy is corrupt or gone; take a good one from any other owner.
             body = await self.chunks.read_without_repair(first.chunk_id)
+        # A repair must not revive a released reference. More chunks follow, and may share the sync.
         await self._store.put_chunk(
             first.chunk_id, first.upload_id, first.key, body, keeps_release=True, is_followed=True
         )
@@ -181,6 +183,7 @@ async def offered_chunks(
     for number, (row, key) in enumerate(reply_rows(answer.body, "reference and key")):
         chunk_id = row[:CHUNK_ID_SIZE_BYTES]
         upload_id = row[CHUNK_ID_SIZE_BYTES:]
+        # 0 marks a released reference. Any time above GUESSED_MS marks one that is not released.
         since_ms = 0 if number in released else GUESSED_MS + 1
         pages.setdefault(chunk_id, []).append(Reference(chunk_id, upload_id, key, since_ms))
     sizes = dict(zip(chunk_ids, reply.sizes_bytes, strict=False))
@@ -226,6 +229,7 @@ async def add_references(store: Store, references: Iterable[Reference]) -> None:
 async def pull_record(cluster: Cluster, merge: Merge, node: str, key: bytes) -> bytes:
     """Read a record from another node, merge it into the local one, and return it. Raises DynafsError."""
     data = bytes((await cluster.call(node, ReadRecord(key, whole=True), is_bulk=True)).body)
+    # This raises if the node was marked out meanwhile, since its records then cannot be trusted.
     check_in(cluster.view, node)
     if data and (stored := merge_pulled(merge, node, key, data)) is not None:
         await stored

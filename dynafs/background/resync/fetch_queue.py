@@ -126,6 +126,7 @@ class FetchQueue:
     async def _add_at(self, node: str, pieces: Mapping[bytes, Wanted]) -> None:
         """Ask a source where the pieces are on its disk, and queue them under these positions."""
         if node not in self._sources:
+            # A sorter spills to the disk beyond this many rows, so all sources together use bounded memory.
             self._sources[node] = _Source(node, self._store.sorter(2 * BATCH_ROWS // len(self._view.nodes)))
         ids = list(pieces)
         for first in range(0, len(ids), ROWS_MAX):
@@ -179,6 +180,7 @@ class FetchQueue:
                 break
             row = source.rows.popleft()
             _, _, size_bytes, piece_id = _ROW.unpack_from(row)
+            # The store reports size 0 for a piece that is not here.
             if piece_id not in self._fetching and not self._store.chunk_size_bytes(piece_id):
                 self._fetching.add(piece_id)
                 run.append(Wanted(piece_id, row[_ROW.size :]))

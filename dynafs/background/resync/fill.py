@@ -304,6 +304,7 @@ class Fill:
             self._job.note(error)
             return 0
         _, upload_id, key, _ = offered.references[0]
+        # A repair must not revive a released reference. More fragments follow, and may share the sync.
         puts = (
             self._store.put_chunk(wanted_id, upload_id, key, body, keeps_release=True, is_followed=True)
             for wanted_id, body in bodies.items()
@@ -325,6 +326,7 @@ class Fill:
                     answer = await self._cluster.call(sources[wanted_id], ReadChunk(wanted_id), is_bulk=True)
                     bodies[wanted_id] = answer.body
                 return bodies
+        # The list would receive the places that lack their fragments, which are not needed here.
         chunk = await self._transfers.chunks.stripes.decode(gap.wanted[0], [])
         fragments = await self._transfers.compute(encode, *chunk)
         return {wanted_id: fragments[slot_of(wanted_id)] for wanted_id in gap.wanted}

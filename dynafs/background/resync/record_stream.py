@@ -203,6 +203,7 @@ class RecordStream:
         """Return the records that the peer owns and has asked for."""
         view = self._cluster.view
         wants_all_leaves = not leaves.strip(b"\xff")
+        # A peer that owns every partition gets all records, which saves hashing their keys.
         if wants_all_leaves and view.is_stable and view.ring.loads.get(peer) == view.partition_count:
             return rows
         places = ((row, file_hash(row[0])) for row in rows)
@@ -212,6 +213,7 @@ class RecordStream:
         """Return the next records that the peer may want. A stream keeps the order in which it began."""
         after = request.after
         limit = min(request.limit, PAGE_RECORDS)
+        # A request for 0 records only exchanges generations (see `serve`).
         if limit:
             is_in_tree_order = after.startswith(_IN_TREE) if after else self._wants_little(peer, request.leaves)
             if is_in_tree_order:

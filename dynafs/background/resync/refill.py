@@ -212,6 +212,7 @@ class Refill:
         """Mark the disk as complete. After a loss, first recover the ring state and check for lost data."""
         if self._disk.is_lost:
             await self._consensus.recover(self._cluster.others)
+            # This raises the alarm if other owners have lost the same records.
             self._lost_writes.judge()
             if self.on_doubtful_chunks is not None and self._may_have_lost_chunks():
                 await self.on_doubtful_chunks()

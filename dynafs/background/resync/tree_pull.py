@@ -96,7 +96,7 @@ class TreePull:
         self._failed = {node: set() for node in sources}
         for kind in kinds:
             asked = {node: partitions for node, partitions in sources.items() if node not in self.errors}
-            # The comparison is the start of the phase.
+            # Show the new phase in the status at once, although its amount of work is not known yet.
             self._job.progress.begin(kind, sum(map(len, asked.values())))
             if kind == "records":
                 await self._pull_records(asked)
@@ -104,6 +104,7 @@ class TreePull:
                 continue
             has_used_queue = await self._pull_in_order(asked)
             if has_used_queue:
+                # Compare again without a queue, to fetch whatever it has lost.
                 await self._trees.in_batches(kind, asked, self._pull_leaves, self._give_up)
         return {
             node: [
@@ -120,6 +121,7 @@ class TreePull:
             stream = self._stream
             self._stream = None
             assert stream is not None
+            # The stream needs the inverse of `sources`: {partition: the sources that have it}.
             holders: dict[int, list[str]] = {}
             for node in (source for source in sources if source not in self.errors):
                 for partition in sources[node]:
@@ -144,11 +146,16 @@ class TreePull:
         """Pull chunks through a queue; return whether it was used, so that some may be missing unnoticed."""
         with closing(FetchQueue(self._job, self._cluster, self._store, self._window)) as queue:
             await self._trees.in_batches("chunks", sources, partial(self._pull_leaves, queue=queue), self._give_up)
+            # The lambda tells the queue what each fetch will read, so that sources can read ahead. For a whole chunk,
+            # that is just the chunk itself at its source.
             await queue.drain(self._take_run, lambda node, wanted: [Place(node, wanted.piece_id)])
             return queue.count > 0
 
-    async def _take_run(self, node: str, run: Sequence[Wanted], part: float, turn: asyncio.Lock) -> None:
-        await self._take_chunks(node, [_Entry(wanted.piece_id, b"") for wanted in run], part, turn)
+    async def _take_run(
+        self, node: str, run: Sequence[Wanted], progress_each: float, source_lock: asyncio.Lock
+    ) -> None:
+        """Fetch a run from the queue: chunks that follow each other on the source's disk."""
+        await self._take_chunks(node, [_Entry(wanted.piece_id, b"") for wanted in run], progress_each, source_lock)
 
     def _give_up(self, node: str, error: DynafsError) -> None:
         self._job.note(error)
@@ -166,33 +173,37 @@ class TreePull:
         if not holders:
             self._job.progress.advance(batch.part)
             return
-        # The batch is a sample of the whole pull, so the threshold is scaled by its share.
+        # The batch is a sample of the whole pull, and `batch.part` is its fraction of that.
         threshold = STREAMED_MIN * batch.part
         are_many = kind == "records" and 0 < threshold <= len(holders)
         if are_many and self._stream is not None and len(holders) > sum(len(leaf.own) for leaf in leaves):
             raise _MostAreMissing
-        part = batch.part / len(holders)
+        progress_each = batch.part / len(holders)
         if queue is not None:
             later: dict[str, dict[bytes, Wanted]] = {}
-            immediate_count = queue.split(len(holders), part)
+            # The queue lets a few chunks be fetched at once, so that data moves during a long comparison. The rest
+            # leave `holders`, and are queued at every source that has them.
+            immediate_count = queue.split(len(holders), progress_each)
             for entry in list(holders)[immediate_count:]:
                 for node in holders.pop(entry):
                     later.setdefault(node, {})[entry.item] = Wanted(entry.item)
             await queue.add(later)
-        await self._take_all(kind, holders, part)
+        await self._take_all(kind, holders, progress_each)
 
-    async def _take_all(self, kind: str, holders: Mapping[_Entry, list[str]], part: float) -> None:
+    async def _take_all(self, kind: str, holders: Mapping[_Entry, list[str]], progress_each: float) -> None:
         """Fetch each entry, trying one of its holders per round, and note the partitions of those that fail.
 
         holders: {entry: the sources that have it}. The lists are emptied.
-        part: the job's progress for each entry, which only the first round reports.
+        progress_each: the job's progress for each entry, which only the first round reports.
         """
         failed: dict[_Entry, list[str]] = {}
         while holders:
-            turns = _take_turns(holders)
+            assigned = _take_turns(holders)
             take = self._take_records if kind == "records" else self._take_chunks
-            outcomes = await gather_bounded((take(node, entries, part) for node, entries in turns.items()), len(turns))
-            for node, outcome in zip(turns, outcomes, strict=True):
+            outcomes = await gather_bounded(
+                (take(node, entries, progress_each) for node, entries in assigned.items()), len(assigned)
+            )
+            for node, outcome in zip(assigned, outcomes, strict=True):
                 for entry, is_done in outcome.items():
                     if is_done:
                         holders[entry].clear()
@@ -200,18 +211,18 @@ class TreePull:
                     else:
                         failed.setdefault(entry, []).append(node)
             holders = {entry: nodes for entry, nodes in holders.items() if nodes}
-            part = 0.0
+            progress_each = 0.0
         for entry, nodes in failed.items():
             for node in nodes:
                 self._failed[node].add(self._view.partition_of(place_of(kind, entry.item)))
 
-    async def _take_records(self, node: str, entries: Sequence[_Entry], part: float) -> dict[_Entry, bool]:
-        """Merge a source's records into the local ones, advancing the job by `part` for each.
+    async def _take_records(self, node: str, entries: Sequence[_Entry], progress_each: float) -> dict[_Entry, bool]:
+        """Merge a source's records into the local ones, advancing the job by `progress_each` for each.
 
         Returns {entry: whether it was copied}, without the entries that the source no longer has.
         """
         outcome: dict[_Entry, bool] = {}
-        moves = (Move(partial(self._take_record, node, entry, outcome), progress=part) for entry in entries)
+        moves = (Move(partial(self._take_record, node, entry, outcome), progress=progress_each) for entry in entries)
         failed = await self._window.run(self._job, moves)
         return outcome | {entries[index]: False for index in failed}
 
@@ -234,9 +245,12 @@ class TreePull:
         return len(data)
 
     async def _take_chunks(
-        self, node: str, entries: Sequence[_Entry], part: float, turn: asyncio.Lock | None = None
+        self, node: str, entries: Sequence[_Entry], progress_each: float, source_lock: asyncio.Lock | None = None
     ) -> dict[_Entry, bool]:
-        """Copy chunks and their references from a source; otherwise like `_take_records`."""
+        """Copy chunks and their references from a source; otherwise like `_take_records`.
+
+        source_lock: keeps the reads of two runs from alternating, which would make the source's disk seek.
+        """
         outcome: dict[_Entry, bool] = {}
         for start in range(0, len(entries), PAGE_CHUNKS):
             page = entries[start : start + PAGE_CHUNKS]
@@ -249,17 +263,17 @@ class TreePull:
                 offered = {}
             # Without any reference, the source has removed the chunk since it was listed.
             available = [(entry, offered[entry.item]) for entry in page if entry.item in offered]
-            self._job.progress.advance(part * (len(page) - len(available)))
+            self._job.progress.advance(progress_each * (len(page) - len(available)))
             moves = (
                 Move(
                     partial(self._take_chunk, node, entry, offer, outcome),
                     offer.size_bytes,
                     offer.memory_bytes,
-                    progress=part,
+                    progress=progress_each,
                 )
                 for entry, offer in available
             )
-            for index in await self._window.run(self._job, moves, turn):
+            for index in await self._window.run(self._job, moves, source_lock):
                 failed_entry, _ = available[index]
                 outcome[failed_entry] = False
         return outcome
@@ -279,8 +293,8 @@ def _lacking(own: Rows, theirs: Rows) -> list[_Entry]:
 
 def _take_turns(holders: Mapping[_Entry, list[str]]) -> dict[str, list[_Entry]]:
     """Assign each entry to one of its holders, round-robin, and take that holder off the entry's list."""
-    turns: dict[str, list[_Entry]] = {}
+    assigned: dict[str, list[_Entry]] = {}
     for number, (entry, nodes) in enumerate(holders.items()):
         holder = nodes.pop(number % len(nodes))
-        turns.setdefault(holder, []).append(entry)
-    return turns
+        assigned.setdefault(holder, []).append(entry)
+    return assigned

@@ -116,6 +116,7 @@ class HistoryRepair:
                 job.status.items += 1
             if is_complete and requests_at_start == self._requests:
                 if self._forked.are_expected:
+                    # All heads agree with their rows again, so stop saving losing heads.
                     await self._forked.expect(is_on=False)
                 await self._store.put_fact(DUE_FACT, b"")
         except DynafsError:

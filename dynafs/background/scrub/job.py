@@ -78,6 +78,7 @@ class Scrubber:
         self._chunks = chunks
         self._period_s = period_s
         self._cycle_s = CYCLE_SHARE * period_s
+        # The interval is short, because each pass sets the actual rest after it (`job.rest`).
         self.job = jobs.add(
             "scrub", self._scrub, period_s / 100, RATE_BYTES_PER_S_MIN, within_s=period_s, promised_s=period_s
         )
@@ -107,6 +108,7 @@ class Scrubber:
                 for batch in _batches(job, page):
                     await job.save_position(msgspec.msgpack.encode(cursor))
                     await self._check_batch(job, batch)
+            # What is not in the sorted list was read before a restart, or just now.
             self._done_bytes += max(self._total_bytes - order.size_bytes, 0)
             job.progress.begin("chunks", order.size_bytes)
             while page := await order.take(PAGE_CHUNKS):
@@ -136,6 +138,7 @@ class Scrubber:
             for chunk_id in page:
                 await job.step()
                 await self._rebuild(job, chunk_id)
+                # Repairs are exempt from the node's budget for routine work.
                 job.note_repair()
             after = page[-1]
 

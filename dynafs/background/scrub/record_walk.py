@@ -253,6 +253,7 @@ class RecordWalk:
         after: bytes | None = start
         while after is not None:
             await job.step()
+            # Look for strays at the start, and again after each ring change.
             if view is not self._cluster.view:
                 view = self._cluster.view
                 sums = None if job.is_requested else await self._partition_sums(view)
@@ -283,6 +284,7 @@ class RecordWalk:
         # Strays that their owners already have can be dropped. The rest get hints, which the handoff job delivers.
         strays = await self._handoff.drop_held(work.strays)
         if len(strays) < len(work.strays):
+            # Dropping them is exempt from the node's budget for routine work.
             self.job.note_repair()
         hints = (self._try(self._handoff.hint_record(key)) for key in strays)
         await gather_bounded(hints, min(len(strays), FILES_AT_ONCE))

@@ -150,6 +150,7 @@ def _bucket_usage(index: Index, bucket: str, slices: bytes) -> Usage:
     size_bytes = 0
     for key, value in chain(current, noncurrent):
         counts = _decode_counts(value)
+        # The last byte of the key is the row's number.
         first = key[-1] * ROW_SLICES
         selected = slices[first : first + ROW_SLICES]
         files += sum(compress(counts, selected))
@@ -275,6 +276,7 @@ def _key_prefix(counter: str) -> bytes:
 
 
 def _counter_of(row_key: bytes) -> str:
+    # The last two bytes are the NUL and the row's number.
     return row_key[len(_PREFIX) : -2].decode(errors="replace")
 
 

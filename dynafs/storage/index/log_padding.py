@@ -77,6 +77,7 @@ class LogPadding:
     def _pad(self) -> None:
         """Append zeros to the newest log, unless its unchanged size shows that the last padding is not used up."""
         logs = (name for name in os.listdir(self._index) if name.endswith(".log"))  # noqa: PTH208  no Path per table
+        # Logs are numbered, so a longer name is a later one.
         name = max(logs, key=lambda log_name: (len(log_name), log_name), default="")
         size_bytes = (self._index / name).stat().st_size
         if (name, size_bytes) != self._padded:

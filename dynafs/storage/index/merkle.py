@@ -8,6 +8,9 @@ partition's root.
 There is one tree of each kind, RECORDS and CHUNKS. An item's place is the hash that selects its leaf: a chunk's id, or
 the hash of a record's key. The column family `trees` stores the sums. `by_partition` stores the digest of each record,
 sorted by place, so that one scan finds the records of a leaf. Both can be derived from the records and chunks.
+
+A row is a key and its value in a column family. A `sum_key` is a key in `trees`, and a `digest_key` one in
+`by_partition`. A sum of 0 needs no row.
 """
 
 from collections.abc import Generator, Iterable, Iterator, Sequence
@@ -26,7 +29,7 @@ SUM_SIZE_BYTES = 16
 #: Sums that a store keeps in memory for one tree: all of them.
 SUMS_MAX = LEAF_COUNT + LEAF_COUNT // BRANCH_LEAVES
 
-#: {kind: first byte of its rows}
+#: {kind: first byte of its sum keys}
 _KINDS = {RECORDS: b"r", CHUNKS: b"c"}
 _BRANCH = b"\0"
 _LEAF = b"\1"
@@ -40,21 +43,25 @@ _BUILD_ROWS = 1000
 
 
 class TreeWrites:
-    """The changes of the trees in one batch of writes."""
+    """The changes of the trees in one batch of writes.
+
+    A chunk changes the sums of its leaf and branch at once. A batch can have many more records, so their changes are
+    collected by leaf, and `write_to` updates each sum once. Both ways give the same sums, since XOR ignores order.
+    """
 
     def __init__(self, index: Index, known: dict[bytes, int] | None = None) -> None:
         """Start a batch without changes.
 
-        known: {row of `trees`: sum}, cached from the index.
+        known: {sum key: sum}, cached from the index.
         """
         self._index = index
         self._known = {} if known is None else known
-        #: {row of `trees`: sum}
+        #: {sum key: its new sum}
         self._sums: dict[bytes, int] = {}
-        #: {row of `by_partition`: digest} and {chunk id: whether it is stored}, including changes in this batch
+        #: {digest key: digest} and {chunk id: whether it is stored}, including changes in this batch
         self._digests: dict[bytes, bytes] = {}
         self._present: dict[bytes, bool] = {}
-        #: {leaf of the record tree: change of its sum}; rows are changed at the end, once each
+        #: {leaf of the record tree: change of its sum}, which `write_to` applies
         self._leaves: dict[int, int] = {}
 
     def set_record(self, key: bytes, place: bytes, data: bytes, *, is_new: bool = False) -> bool:
@@ -64,13 +71,13 @@ class TreeWrites:
         data: the encoded record, empty if it is removed.
         is_new: the key certainly had no record before this batch, which saves a lookup.
         """
-        row = _digest_key(key, place)
-        before = self._digests.get(row)
+        digest_key = _digest_key(key, place)
+        before = self._digests.get(digest_key)
         if before is None and not is_new:
-            before = self._index.get("by_partition", row)
+            before = self._index.get("by_partition", digest_key)
         before = before or b""
         after = record_digest(data)
-        self._digests[row] = after
+        self._digests[digest_key] = after
         if before != after:
             removed = _item_sum(RECORDS, place, before) if before else 0
             leaf = leaf_of(place)
@@ -99,8 +106,8 @@ class TreeWrites:
         branch_sum = 0
         for leaf in range(first, first + BRANCH_LEAVES):
             leaf_sum = 0
-            for row, digest in leaf_rows(self._index, kind, leaf, b""):
-                leaf_sum ^= _item_sum(kind, _place(kind, row), digest)
+            for item, digest in leaf_rows(self._index, kind, leaf, b""):
+                leaf_sum ^= _item_sum(kind, _place(kind, item), digest)
             branch_sum ^= leaf_sum
             # Apply only the difference from the stored sum, which preserves the other changes of this batch.
             self._xor(_leaf_row(kind, leaf), leaf_sum ^ self._stored(_leaf_row(kind, leaf)))
@@ -110,16 +117,16 @@ class TreeWrites:
         self._xor(_leaf_row(kind, leaf), change)
         self._xor(_branch_row(kind, leaf // BRANCH_LEAVES), change)
 
-    def _xor(self, row: bytes, change: int) -> None:
-        current = self._sums[row] if row in self._sums else self._stored(row)
-        self._sums[row] = current ^ change
+    def _xor(self, sum_key: bytes, change: int) -> None:
+        current = self._sums[sum_key] if sum_key in self._sums else self._stored(sum_key)
+        self._sums[sum_key] = current ^ change
 
-    def _stored(self, row: bytes) -> int:
+    def _stored(self, sum_key: bytes) -> int:
         """Return a sum as it was before this batch. A missing row stands for 0."""
-        cached = self._known.get(row)
+        cached = self._known.get(sum_key)
         if cached is not None:
             return cached
-        return int.from_bytes(self._index.get("trees", row) or b"", "big")
+        return int.from_bytes(self._index.get("trees", sum_key) or b"", "big")
 
     def applied(self) -> dict[bytes, int]:
         """Return the sums to cache after the batch was applied."""
@@ -128,6 +135,7 @@ class TreeWrites:
 
     def write_to(self, batch: Batch) -> None:
         """Add the changed rows to the batch that writes the records or chunks."""
+        # Apply the changes that `set_record` has collected. Those of chunks are in `_sums` already.
         branches: dict[int, int] = {}
         for leaf, change in sorted(self._leaves.items()):
             branch = leaf // BRANCH_LEAVES
@@ -136,37 +144,42 @@ class TreeWrites:
         for branch, change in branches.items():
             self._xor(_branch_row(RECORDS, branch), change)
         # The index inserts rows faster in their order.
-        for row, digest in sorted(self._digests.items()):
+        for digest_key, digest in sorted(self._digests.items()):
             if digest:
-                batch.put("by_partition", row, digest)
+                batch.put("by_partition", digest_key, digest)
             else:
-                batch.delete("by_partition", row)
-        for row, total in self._sums.items():
+                batch.delete("by_partition", digest_key)
+        for sum_key, total in self._sums.items():
             if total:
-                batch.put("trees", row, total.to_bytes(SUM_SIZE_BYTES, "big"))
+                batch.put("trees", sum_key, total.to_bytes(SUM_SIZE_BYTES, "big"))
             else:
-                batch.delete("trees", row)
+                batch.delete("trees", sum_key)
 
 
 def tree_sums(index: Index, kind: str, firsts: Sequence[int], span: int) -> list[bytes]:
     """Return one sum for each of several ranges of leaves.
 
+    One forward scan of the stored sums serves all ranges. It is always one row ahead: `number` is the next leaf or
+    branch that has a stored sum, and `value` is that sum.
+
     firsts: the first leaf of each range, in ascending order.
     span: the number of leaves in each range. If they make up whole branches, the sums of the branches are read.
     """
     uses_branches = span % BRANCH_LEAVES == 0
-    row_of = _branch_row if uses_branches else _leaf_row
-    leaves_per_row = BRANCH_LEAVES if uses_branches else 1
-    prefix = row_of(kind, 0)[:-_NUMBER_SIZE_BYTES]
+    sum_key_of = _branch_row if uses_branches else _leaf_row
+    leaves_per_sum = BRANCH_LEAVES if uses_branches else 1
+    # A key without its final number is the prefix of all sums of this tree and level.
+    prefix = sum_key_of(kind, 0)[:-_NUMBER_SIZE_BYTES]
     scan = index.scan("trees", prefix)
     number, value = _next_sum(scan, None, prefix)
     sums: list[bytes] = []
     for first in firsts:
-        start = first // leaves_per_row
-        stop = (first + span - 1) // leaves_per_row + 1
+        start = first // leaves_per_sum
+        stop = (first + span - 1) // leaves_per_sum + 1
         total = 0
         if number < start:
-            number, value = _next_sum(scan, row_of(kind, start), prefix)
+            # Jump over the sums between the previous range and this one.
+            number, value = _next_sum(scan, sum_key_of(kind, start), prefix)
         while number < stop:
             total ^= int.from_bytes(value, "big")
             number, value = _next_sum(scan, None, prefix)
@@ -177,27 +190,33 @@ def tree_sums(index: Index, kind: str, firsts: Sequence[int], span: int) -> list
 def _next_sum(
     scan: "Generator[tuple[bytes, bytes], bytes | None]", start: bytes | None, prefix: bytes
 ) -> tuple[int, bytes]:
-    """Return (number, sum) of the next row, or of the first from `start` on; LEAF_COUNT as the number at the end."""
+    """Advance a scan of `trees`, and return the number of the leaf or branch that it reaches, with its sum.
+
+    After the last key with this prefix, the number is LEAF_COUNT, which lies beyond every range.
+
+    start: a key to jump to, or None for the next row. A scan jumps when a key is sent into its generator.
+    """
     try:
-        row, value = scan.send(start)
+        sum_key, value = scan.send(start)
     except StopIteration:
         return LEAF_COUNT, b""
-    if not row.startswith(prefix):
+    if not sum_key.startswith(prefix):
         return LEAF_COUNT, value
-    return int.from_bytes(row[len(prefix) :], "big"), value
+    return int.from_bytes(sum_key[len(prefix) :], "big"), value
 
 
 def leaf_rows(index: Index, kind: str, leaf: int, after: bytes) -> Iterator[tuple[bytes, bytes]]:
     """Yield the entries of a leaf after an item: (key, digest) for records, (chunk id, empty) for chunks."""
     prefix = leaf.to_bytes(_NUMBER_SIZE_BYTES, "big")
     if kind == CHUNKS:
+        # Appending a NUL gives the next possible key, so the scan starts just after `after`.
         start = after + b"\0" if after else prefix
         rows = takewhile(lambda row: row[0].startswith(prefix), index.scan("chunks", start))
         yield from ((chunk_id, b"") for chunk_id, _ in rows if not is_fragment(chunk_id))
         return
     start = _digest_key(after) + b"\0" if after else prefix
-    for row, digest in takewhile(lambda row: row[0].startswith(prefix), index.scan("by_partition", start)):
-        yield row[_PLACE_SIZE_BYTES:], digest
+    for digest_key, digest in takewhile(lambda row: row[0].startswith(prefix), index.scan("by_partition", start)):
+        yield digest_key[_PLACE_SIZE_BYTES:], digest
 
 
 def leaves_page(index: Index, kind: str, leaves: Sequence[int], after: bytes, limit: int) -> list[tuple[bytes, bytes]]:
@@ -229,7 +248,7 @@ def build_trees(index: Index) -> None:
     if index.get("node", _STATE_KEY) == _STATE:
         return
     for family in ("by_partition", "trees"):
-        _apply(index, ((family, row, b"") for row, _ in index.scan_in_bulk(family, b"")))
+        _apply(index, ((family, key, b"") for key, _ in index.scan_in_bulk(family, b"")))
     for kind in (RECORDS, CHUNKS):
         _build_tree(index, kind)
     _apply(index, [("node", _STATE_KEY, _STATE)])
@@ -245,37 +264,39 @@ def _build_tree(index: Index, kind: str) -> None:
         digest = record_digest(data) if kind == RECORDS else b""
         item = _item_sum(kind, place, digest)
         leaf = leaf_of(place)
-        for row in (_leaf_row(kind, leaf), _branch_row(kind, leaf // BRANCH_LEAVES)):
-            sums[row] = sums.get(row, 0) ^ item
+        for sum_key in (_leaf_row(kind, leaf), _branch_row(kind, leaf // BRANCH_LEAVES)):
+            sums[sum_key] = sums.get(sum_key, 0) ^ item
         if kind == RECORDS:
             digests.append(("by_partition", _digest_key(key, place), digest))
             if len(digests) == _BUILD_ROWS:
                 _apply(index, digests)
                 digests = []
     _apply(index, digests)
-    _apply(index, [("trees", row, total.to_bytes(SUM_SIZE_BYTES, "big")) for row, total in sums.items()])
+    _apply(index, [("trees", sum_key, total.to_bytes(SUM_SIZE_BYTES, "big")) for sum_key, total in sums.items()])
 
 
 def _apply(index: Index, rows: Iterable[tuple[str, bytes, bytes]]) -> None:
     """Write rows of (family, key, value) in one batch. An empty value deletes its row."""
     batch = index.batch()
-    for family, row, value in rows:
-        _put_or_delete(batch, family, row, value)
+    for family, key, value in rows:
+        _put_or_delete(batch, family, key, value)
     index.apply(batch)
 
 
-def _put_or_delete(batch: Batch, family: str, row: bytes, value: bytes) -> None:
+def _put_or_delete(batch: Batch, family: str, key: bytes, value: bytes) -> None:
     if value:
-        batch.put(family, row, value)
+        batch.put(family, key, value)
     else:
-        batch.delete(family, row)
+        batch.delete(family, key)
 
 
 def _leaf_row(kind: str, leaf: int) -> bytes:
+    """Return the key of a leaf's sum."""
     return _KINDS[kind] + _LEAF + leaf.to_bytes(_NUMBER_SIZE_BYTES, "big")
 
 
 def _branch_row(kind: str, branch: int) -> bytes:
+    """Return the key of a branch's sum."""
     return _KINDS[kind] + _BRANCH + branch.to_bytes(_NUMBER_SIZE_BYTES, "big")
 
 

@@ -133,6 +133,7 @@ class RocksIndex(Index):
         )
         try:
             self._path.mkdir(mode=0o700, exist_ok=True)
+            # Keep RocksDB from replaying its log past a hole that a power cut has left (`log_padding`).
             mark_gaps(self._path)
             with self.ballast.flushing():
                 self._db = Rdict(str(self._path), options, column_families=families)
@@ -179,6 +180,7 @@ class RocksIndex(Index):
             return translate(error, doing, self._path)
         if not self._is_damaged and self.opening:
             with suppress(OSError):
+                # The next start may not read the bad block, so a file remembers the damage.
                 (self._path / DAMAGED_FILE).touch(mode=0o600)
         self._is_damaged = True
         return StoreFailed(f"cannot {doing}: {error}; {REPAIR_ADVICE}")
@@ -188,6 +190,7 @@ class RocksIndex(Index):
         try:
             return self.get_cached(family, key)
         except NotCached:
+            # A list makes this a multi-get, which lets other threads run while it waits for the disk.
             value: bytes | None = self._read(family, [key], 1)[0]
             return value
 
@@ -263,6 +266,7 @@ class RocksIndex(Index):
                 raise StoreFailed("the index was reopened during a write")
             try:
                 if rocks.resident:
+                    # The batch changes the family that is also kept in memory.
                     self._resident.follow(rocks.resident, partial(self._write, rocks, raw))
                 else:
                     self._write(rocks, raw)

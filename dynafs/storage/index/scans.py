@@ -158,6 +158,7 @@ def _read_page(
             else:
                 row = next(scan)
     if is_live:
+        # This only verifies the rows, and raises StoreCorrupt for a damaged one.
         decode_stored("record", check_rows, [record.data for record in records])
     return RecordPage(records, is_end)
 
@@ -281,6 +282,7 @@ def promised_buckets(index: Index) -> set[bytes]:
     while row is not None and row[0].startswith(PROMISE):
         bucket = bucket_of(row[0][len(PROMISE) :])
         buckets.add(bucket)
+        # Skip the other promises of this bucket, whose keys all continue with a NUL.
         row = _next_row(scan, PROMISE + bucket + b"\1")
     return buckets
 

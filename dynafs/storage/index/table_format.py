@@ -72,6 +72,7 @@ def read_layout(fd: int, size_bytes: int) -> TableLayout:
     footer = os.pread(fd, _FOOTER_BYTES, footer_start)
     if not footer.endswith(_MAGIC):
         raise ValueError("not a block-based table")
+    # The version has the 4 bytes before the magic number.
     format_version = int.from_bytes(footer[-12:-8], "little")
     if format_version >= _INDEX_IN_META_VERSION:
         # The metaindex lies just before the footer, which has only its size.
@@ -79,6 +80,7 @@ def read_layout(fd: int, size_bytes: int) -> TableLayout:
         metaindex = dict(_entries(_read_block(fd, Extent(footer_start - meta_bytes, footer_start))))
         root, _ = _parse_handle(metaindex[b"rocksdb.index"], 0)
     else:
+        # The footer has one byte for the checksum type, and then the handles of the metaindex and the index.
         extent, at = _parse_handle(footer, 1)
         metaindex = dict(_entries(_read_block(fd, extent)))
         root, _ = _parse_handle(footer, at)

@@ -97,6 +97,7 @@ class FileCheck:
 
         Only one call may run at a time. Raises StoreError.
         """
+        # If the whole data directory was removed or unmounted, raise instead of quarantining every chunk.
         self._progress.check_in_place()
         try:
             suspects = await self._disk.read(self._mismatched_segments)
@@ -152,6 +153,7 @@ class FileCheck:
             await asyncio.gather(*writes)
             after = page[-1][0]
         for number, size_bytes in sizes.items():
+            # The chunk id is empty, as in every write that is about a whole segment.
             await self._submit(NoteEnd(b"", self._new_future(), number, size_bytes))
 
     def _places_after(self, after: bytes) -> list[tuple[bytes, ChunkPlace]]:
@@ -167,6 +169,7 @@ class FileCheck:
         while page := await self._disk.read(_next_page, entries):
             await self._submit(Adopt(b"", self._new_future(), page))
             count += len(page)
+        # A reopened index may have lost the rows above, so the file must not count as indexed.
         if opening != self._index.opening:
             raise StoreFailed(f"the index was reopened while segment {number} was indexed")
         await self._submit(NoteEnd(b"", self._new_future(), number, end))

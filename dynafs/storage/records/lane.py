@@ -136,6 +136,7 @@ class RecordLane:
                 batch.put("hints", hint_row(write.hint), encode_hint(write.hint))
         trees.write_to(batch)
         counts.write_to(batch)
+        # Number this commit. `confirm` later notes the number outside the index, which exposes lost writes.
         position = self._progress.count(batch)
         # Set first, because a scan in another thread can see the batch as soon as it is applied.
         self.last_shown = writes[-1]
