@@ -105,7 +105,7 @@ class RecordLane:
         self.submit(write)
         return write.future
 
-    def _commit(self, queued: Sequence[RowWrite]) -> None:
+    def _commit(self, queued: Sequence[RowWrite]) -> None:  # noqa: C901, PLR0912  a call would cost every PUT
         """Apply the writes and their derived rows as one atomic batch, and sync it. Runs in the lane's thread."""
         writes = [part for write in queued for part in write.parts or (write,)]
         self._disk.activity.is_used = True
@@ -151,7 +151,10 @@ class RecordLane:
         self._sums.put_back(trees.applied())
         self._counts.put_back(counts.applied())
         self._progress.confirm(position)
-        self._note_access_keys(writes)
+        # Revocations of keys must survive the index (`storage.revocations`). A test of the prefix would be a call.
+        for write in writes:
+            if ACCESS_KEYS <= write.key < _ACCESS_KEYS_END and write.family == "records":
+                self._disk.root.note_access_key(write.key, write.data)
         if has_changed:
             self._progress.has_changed = True
 
@@ -161,13 +164,6 @@ class RecordLane:
         if len(replaced) > 1:
             load_digests(self._index, replaced)
             self._index.load("live", replaced)
-
-    def _note_access_keys(self, writes: Sequence[RowWrite]) -> None:
-        """Copy revocations of access keys out of the index, so that they survive its loss (`storage.revocations`)."""
-        for write in writes:
-            # Compared rather than tested for its prefix, which would be a call for every write.
-            if ACCESS_KEYS <= write.key < _ACCESS_KEYS_END and write.family == "records":
-                self._disk.root.note_access_key(write.key, write.data)
 
     def _sync_index(self) -> None:
         """Sync the index. If that fails, `_must_sync` stays set, and the next commit retries it before writing."""
