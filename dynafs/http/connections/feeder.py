@@ -29,7 +29,7 @@ from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN
 
 #: A download is paced when it has waited this long for its client to take one slice.
 SLOW_S = 1.0
-#: The same while other requests wait for memory.
+#: The same while other requests wait for memory, or the connections of a crowd need it.
 SLOW_IF_SCARCE_S = 0.1
 #: Pacing ends when the waits for a slice are shorter than this.
 FAST_S = 0.05
@@ -201,7 +201,8 @@ class Feeder:
             self._flushing = asyncio.create_task(outflow.flush())
             self._flushing.add_done_callback(lambda done: done.cancelled() or done.exception())
             while not self._flushing.done():
-                if outflow.waited_s() - began_s >= (SLOW_IF_SCARCE_S if self._download.is_memory_scarce else SLOW_S):
+                is_scarce = self._download.is_memory_scarce or outflow.is_in_crowd
+                if outflow.waited_s() - began_s >= (SLOW_IF_SCARCE_S if is_scarce else SLOW_S):
                     self._slow_down()
                     raise _ClientIsSlowError
                 await asyncio.wait((self._flushing,), timeout=SLOW_IF_SCARCE_S / 2)

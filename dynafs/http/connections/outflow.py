@@ -18,7 +18,7 @@ from dynafs.http.access.proxies import client_address
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outlet import Data, Sent, offer, room_bytes
 from dynafs.http.connections.pace import Pace
-from dynafs.http.connections.reading_watch import UNSENT_SIZE_BYTES_MAX
+from dynafs.http.connections.reading_watch import PACED_UNSENT_SIZE_BYTES_MAX, UNSENT_SIZE_BYTES_MAX
 from dynafs.http.errors import status_of
 from dynafs.http.failures import note_failure
 from dynafs.http.fields import Headers
@@ -168,6 +168,11 @@ class Outflow(Pace):
     def limit_unsent(self, size_bytes: int) -> None:
         """Set how much the kernel keeps for the client."""
         self._unsent_bytes_max = self._connection.limit_unsent(size_bytes)
+
+    @property
+    def is_in_crowd(self) -> bool:
+        """Whether so many transfers wait for their clients that this one got the smallest share of the kernel."""
+        return self._unsent_bytes_max < PACED_UNSENT_SIZE_BYTES_MAX
 
     def offer(self, data: memoryview) -> int:
         """Write as much as has room, and return how much that was. Raises ConnectionError when the client is gone."""

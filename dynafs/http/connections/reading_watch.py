@@ -18,7 +18,7 @@ UNSENT_SIZE_BYTES_MAX = 768 << 10
 #: The same for a client that is known to be slow: a second of video.
 PACED_UNSENT_SIZE_BYTES_MAX = 256 << 10
 #: Every client gets that limit while more connections than this are open.
-CROWD_COUNT = 128
+CROWD_COUNT = 64
 #: It gets half of it while more transfers than this have had to wait for their clients.
 WAITING_CROWD_COUNT = 256
 #: The budget for unread responses, such as listings. A byte can be in memory as body, as response and as ciphertext.
