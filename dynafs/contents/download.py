@@ -7,9 +7,6 @@ the record, or in the chunks that its manifest lists. A download has three helpe
 - `CachedRuns` finds runs: chunks that need no fetch, because a thread can send them from this node's page cache.
 - `Lookahead` asks disks to load the coming chunks into their page caches.
 
-A large download needs neither runs nor the lookahead for as long as it can fetch its chunks directly: unsliced, from
-a fast local disk, and past the page cache; see `storage.direct_reads`.
-
 A span is a byte range within one chunk. A pin tells garbage collection not to free the chunks early.
 """
 
@@ -81,10 +78,6 @@ class ChunkSource(Protocol):
         """Reserve memory for a chunk if it is free, else return None."""
         ...
 
-    def try_take_extra(self, size_bytes: int, client: Client | None) -> Reservation | None:
-        """Like `try_take`, but only while memory is plentiful."""
-        ...
-
 
 class Piece(NamedTuple):
     """Verified bytes of one requested range.
@@ -146,15 +139,12 @@ class Download:
         self._plan = ReadPlan(layout, ranges, keeps_whole=keeps_whole)
         self._lookahead: Lookahead | None = None
         self._runs: CachedRuns | None = None
-        #: whether every fetch so far was direct, and the next one may be
-        self._is_direct = False
         if layout is not None and _is_large(ranges):
             start, stop = ranges[0]
             self._runs = CachedRuns(source.cached_range, layout, stop)
             if prefetcher is not None:
                 reading = Reading.WHOLE if keeps_whole else Reading.SLICED
                 self._lookahead = Lookahead(prefetcher, layout.spans(start, stop), reading)
-                self._is_direct = layout.chunk_size_bytes > SLICE_SIZE_BYTES
         self._fetches: deque[_Fetch] = deque()
         #: The reservation of the fetch that was sent last, if no other is open. It covers the unsent bytes of runs,
         #: and then goes to the next fetch, so that a download that has started need not queue for memory again.
@@ -280,7 +270,7 @@ class Download:
 
     def _next_run(self) -> Sequence[CachedRange]:
         """Return the run that begins at the first byte not fetched yet, empty if there is none."""
-        return () if self._runs is None or self._is_direct else self._runs.at(self._plan.position, self._page)
+        return () if self._runs is None else self._runs.at(self._plan.position, self._page)
 
     async def _send_run(self, send: SendCached) -> bool:
         """Send the next run, after loading it if it is cold. Return False if there is none, or it cannot be sent."""
@@ -309,7 +299,7 @@ class Download:
 
     def _look_ahead(self, read: Read) -> None:
         """Ask disks to load the chunks from this read on, if any read has had to wait."""
-        if self._has_waited and self._lookahead is not None and not self._is_direct:
+        if self._has_waited and self._lookahead is not None:
             self._lookahead.advance(read.span.number, self._page)
 
     async def _fetch_next(self, *, has_begun: bool) -> None:
@@ -333,10 +323,6 @@ class Download:
 
     async def _fetch_ahead(self) -> None:
         """Start up to `chunks_ahead` further fetches, as long as memory is free without waiting."""
-        if self._is_direct:
-            if len(self._fetches) == 1:
-                self._fetch_directly()  # one unsliced chunk is enough to keep the disk ahead
-            return
         while self._plan.next is not None and len(self._fetches) <= self._source.chunks_ahead:
             read = self._plan.next
             reservation = self._source.try_take(self._reserved_bytes(read), self._client)
@@ -362,45 +348,9 @@ class Download:
         except BaseException:
             reservation.release()
             raise
-        self._is_direct = self._is_direct and self._fetch_directly(reservation)
-        if self._is_direct:
-            return
         self._plan.advance()
         task = asyncio.ensure_future(self._source.read_span(self._name, self._version, chunk_id, read.span))
         self._fetches.append(_Fetch(read, task, reservation))
-
-    def _fetch_directly(self, held: Reservation | None = None) -> bool:
-        """Start a direct fetch of the next chunk, if it suits and memory is plentiful. Return whether it has started.
-
-        held: a reservation that the fetch then takes over, or replaces with a larger one.
-        """
-        assert self._prefetcher is not None
-        if self._plan.next is None or not self._page.has(self._plan.next.span.number):
-            return False
-        span = self._plan.rest_of_chunk()
-        chunk_id = self._page.id_of(span.number)
-        if not self._prefetcher.suits_direct_read(chunk_id, span):
-            return False
-        size_bytes = max(span.stop - span.start, read_size_bytes(span.size_bytes))
-        reservation = held
-        if reservation is None or reservation.lacks(size_bytes):
-            reservation = self._source.try_take_extra(size_bytes, self._client)
-            if reservation is None:
-                return False
-            if held is not None:
-                held.release()
-        self._plan.skip(span.stop - span.start)
-        task = asyncio.ensure_future(self._read_directly(self._prefetcher, chunk_id, span))
-        self._fetches.append(_Fetch(Read([(0, span)], span), task, reservation))
-        return True
-
-    async def _read_directly(self, prefetcher: Prefetcher, chunk_id: bytes, span: Span) -> memoryview:
-        """Read a span directly. If that fails, go on with ordinary reads, which can turn to other owners."""
-        body = await prefetcher.read_directly(chunk_id, span)
-        if body is not None:
-            return body
-        self._is_direct = False
-        return await self._source.read_span(self._name, self._version, chunk_id, span)
 
     async def _id_of(self, number: int) -> bytes:
         """Return the id of a chunk by its number, loading its page of the manifest if necessary."""

@@ -46,12 +46,6 @@ class ReadPlan:
         self.position += self.next.span.stop - self.next.span.start
         self.next = self._take_read()
 
-    def rest_of_chunk(self) -> Span:
-        """Return the span of the next read and all further reads of its chunk. Requires a single range."""
-        assert self._layout is not None
-        _, stop = self._ranges[0]
-        return next(self._layout.spans(self.position, stop))
-
     def skip(self, size_bytes: int) -> None:
         """Move past bytes that were handled outside the plan. Requires a single range."""
         _, stop = self._ranges[0]

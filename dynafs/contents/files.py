@@ -199,11 +199,6 @@ class FileReader:
         """Reserve memory for a chunk if it is free, else return None."""
         return self._budget.try_take(size_bytes, client)
 
-    def try_take_extra(self, size_bytes: int, client: Client | None) -> Reservation | None:
-        """Like `try_take`, but leave a quarter of the budget to reads that cannot do with less."""
-        leaves_enough = 4 * (self._budget.held_bytes + size_bytes) <= 3 * self._budget.size_bytes
-        return self.try_take(size_bytes, client) if leaves_enough else None
-
     @property
     def chunks_ahead(self) -> int:
         """Chunks a download may fetch ahead of its client."""

@@ -13,7 +13,6 @@ Alternatives: fetching that far ahead would take 32 MiB for each download, and t
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Sequence
-from contextlib import suppress
 from enum import Enum, auto
 from typing import Any
 
@@ -88,17 +87,6 @@ class Prefetcher:
         for call in calls:
             call.add_done_callback(note_failure)
         return calls
-
-    def suits_direct_read(self, chunk_id: bytes, span: Span) -> bool:
-        """Return whether `read_directly` is cheaper for a span than prefetching it."""
-        return self._store.suits_direct_read(PieceRange(chunk_id, span.start, span.stop))
-
-    async def read_directly(self, chunk_id: bytes, span: Span) -> memoryview | None:
-        """Read a span of the local replica past the page cache. Return None if that fails, or the disk is late."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(self._cluster.limits.cold_read_s):
-                return await self._store.read_directly(PieceRange(chunk_id, span.start, span.stop))
-        return None
 
     def _choose(self, chunk_id: bytes, shares: Counter[str], reading: Reading) -> str:
         """Pick the owner that will serve a chunk, and note it in `chosen` if it is a peer.

@@ -243,14 +243,6 @@ class Chunks(Protocol):
         """Load those of these ranges into the page cache that are stored here. Raises StoreError."""
         ...
 
-    def suits_direct_read(self, wanted: PieceRange) -> bool:
-        """Return whether a large download should read a range with `read_directly`, and not prefetch it."""
-        ...
-
-    async def read_directly(self, wanted: PieceRange) -> memoryview | None:
-        """Return a verified range without loading it into the page cache, or None if it takes an ordinary read."""
-        ...
-
     def is_cold(self, wanted: PieceRange) -> bool | None:
         """Return whether a read of a range would wait for the disk; None if the piece is known not to be here."""
         ...

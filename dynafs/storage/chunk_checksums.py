@@ -36,7 +36,7 @@ _SIZES = struct.Struct(">II")
 _SUM = struct.Struct(">I")
 
 #: Returns the plain bytes of a chunk from start to stop (exclusive), unverified; None if they are not at hand.
-ReadBlocks = Callable[[int, int], bytearray | memoryview | None]
+ReadBlocks = Callable[[int, int], bytearray | None]
 
 
 class BlockSums(NamedTuple):

@@ -29,7 +29,6 @@ from dynafs.storage.chunk_checksums import (
     sums_to_keep,
     sums_to_store,
 )
-from dynafs.storage.direct_reads import DirectReader
 from dynafs.storage.disk import ChunkPlace, Disk, NotCached
 from dynafs.storage.prefetch import ChunkLoader
 from dynafs.storage.segments import SegmentFiles
@@ -71,7 +70,6 @@ class ChunkReader:
         self._submit = submit
         self._loop = asyncio.get_running_loop()
         self._loader = loader
-        self.direct = DirectReader(disk, loader)
         self._checksums = ChunkChecksums()
         #: called once a replica is in quarantine
         self.on_damage: Callable[[], None] = lambda: None

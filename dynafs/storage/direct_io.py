@@ -1,4 +1,4 @@
-"""Direct I/O, which bypasses the page cache, for large appends to a segment file, and for `direct_reads`.
+"""Direct I/O, which bypasses the page cache, for large appends to a segment file.
 
 Problem: a large body is evicted from the page cache as soon as it is durable. Allocating, filling, writing back and
 freeing its pages then costs more than another copy of it.
@@ -15,8 +15,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from dynafs.storage.page_cache import open_without_atime
-from dynafs.wire.buffers import aligned_buffer, copy_into
+from dynafs.wire.buffers import copy_into
 
 #: Direct I/O needs aligned offsets, sizes and addresses. This is a multiple of the block size of nearly all devices.
 ALIGNMENT_BYTES = mmap.PAGESIZE
@@ -66,19 +65,6 @@ class DirectWriter:
         self._buffer = None
         if fd >= 0:
             os.close(fd)
-
-
-def read_directly(path: Path, offset: int, size_bytes: int) -> memoryview:
-    """Read a range with O_DIRECT; see `direct_reads`. The result is short if the file ends early. Raises OSError."""
-    before_bytes = offset % ALIGNMENT_BYTES
-    after_bytes = -(offset + size_bytes) % ALIGNMENT_BYTES
-    room = aligned_buffer(before_bytes + size_bytes + after_bytes, ALIGNMENT_BYTES)
-    fd = open_without_atime(path, os.O_RDONLY | os.O_DIRECT)
-    try:
-        filled_bytes = os.preadv(fd, [room], offset - before_bytes)
-    finally:
-        os.close(fd)
-    return room[before_bytes:filled_bytes][:size_bytes]
 
 
 def _aligned_buffer() -> mmap.mmap:

@@ -150,8 +150,6 @@ class SegmentMedium(Protocol):
 
     #: Maximum number of them open for reading; the least recently used are closed first.
     open_files_max: int
-    #: False if the file system is known to lack direct I/O.
-    has_direct_reads: bool
 
     def numbers(self) -> list[int]:
         """Return the numbers of all segments, ascending."""
@@ -167,10 +165,6 @@ class SegmentMedium(Protocol):
 
     def open(self, number: int) -> SegmentFile:
         """Open a segment for reading."""
-        ...
-
-    def read_directly(self, number: int, offset: int, size_bytes: int) -> memoryview | None:
-        """Read from a segment past the page cache. Return None if the file system cannot."""
         ...
 
     def release_preallocated(self, number: int) -> None:

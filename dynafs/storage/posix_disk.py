@@ -6,7 +6,6 @@ the disk is full, so that the store can still delete and compact.
 
 import asyncio
 import ctypes
-import errno
 import os
 import tempfile
 import threading
@@ -27,7 +26,7 @@ from dynafs.storage.access import obstacle_in
 from dynafs.storage.activity import DiskActivity
 from dynafs.storage.ballast import Ballast
 from dynafs.storage.cached_read import KINDS_WITHOUT_NOWAIT, read_cached, read_resident
-from dynafs.storage.direct_io import ALIGNMENT_BYTES, DirectWriter, first_bytes, read_directly
+from dynafs.storage.direct_io import ALIGNMENT_BYTES, DirectWriter, first_bytes
 from dynafs.storage.directory import BALLAST_FILE, DataDirectory, sync_directory
 from dynafs.storage.disk import segment_name
 from dynafs.storage.foreign_parts import foreign_segment, name_index
@@ -192,7 +191,6 @@ class PosixSegments:
         self._file_class = DirectFile if is_direct else PosixFile
         self._has_nowait = mount_of(path).kind not in KINDS_WITHOUT_NOWAIT
         self.open_files_max = open_segments_max()
-        self.has_direct_reads = hasattr(os, "O_DIRECT")
 
     def numbers(self) -> list[int]:
         """Return the numbers of all segments, ascending."""
@@ -215,16 +213,6 @@ class PosixSegments:
     def open(self, number: int) -> PosixFile:
         """Open a segment for reading."""
         return PosixFile(self._file_path(number), os.O_RDONLY, has_nowait=self._has_nowait)
-
-    def read_directly(self, number: int, offset: int, size_bytes: int) -> memoryview | None:
-        """Read from a segment past the page cache. Return None if the file system cannot."""
-        try:
-            return read_directly(self._file_path(number), offset, size_bytes)
-        except OSError as error:
-            if error.errno != errno.EINVAL:
-                raise
-            self.has_direct_reads = False
-            return None
 
     def release_preallocated(self, number: int) -> None:
         """Release the blocks that are preallocated after a segment's end."""

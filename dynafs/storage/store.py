@@ -126,8 +126,6 @@ class LocalStore:
         self.cached_range = chunks.reader.cached_range
         self._reader = chunks.reader
         self.prefetch = chunks.loader.prefetch
-        self.suits_direct_read = chunks.reader.direct.suits
-        self.read_directly = chunks.reader.direct.read
         self.is_cold = chunks.loader.is_cold
         self.is_disk_fast = chunks.loader.is_disk_fast
         self.is_disk_slow = chunks.loader.is_disk_slow

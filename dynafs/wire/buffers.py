@@ -16,13 +16,6 @@ def uncleared_buffer(size_bytes: int) -> bytearray:
     return bytearray(size_bytes) if size_bytes < UNCLEARED_SIZE_BYTES_MIN else _new_bytearray(None, size_bytes)
 
 
-def aligned_buffer(size_bytes: int, alignment_bytes: int) -> memoryview:
-    """Like `uncleared_buffer`, at an aligned address. The allocator reuses its memory; see `dynafs.system`."""
-    room = memoryview(uncleared_buffer(size_bytes + alignment_bytes))
-    start = -_address_of(room) % alignment_bytes
-    return room[start : start + size_bytes]
-
-
 def copy_into(room: memoryview, pieces: Iterable[bytes | bytearray | memoryview]) -> int:
     """Copy pieces to the start of `room`, large writable ones without the GIL; return their size. Raises ValueError if
     they do not fit."""

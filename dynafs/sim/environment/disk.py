@@ -249,7 +249,6 @@ class _TimedSegments:
     """Segment files with latencies."""
 
     open_files_max = 256
-    has_direct_reads = False
 
     def __init__(self, disk: SimDisk) -> None:
         self._disk = disk
@@ -261,10 +260,6 @@ class _TimedSegments:
         if number not in self._disk.platter.files:
             raise FileNotFoundError(number)
         return len(self._disk.platter.files[number].content)
-
-    def read_directly(self, number: int, offset: int, size_bytes: int) -> memoryview | None:  # noqa: ARG002
-        """Refuse: a platter has no page cache to bypass."""
-        return None
 
     def is_shared(self, number: int) -> bool:  # noqa: ARG002
         return False
