@@ -10,6 +10,18 @@ So if a peer has another generation of this node on record, this node has lost a
   removed (reaped). A *sweep* sets those aside.
 - *Complete*: the refill has ended, or none was needed. `is_lost` stays set after a refill.
 
+The properties of `DiskHistory` in each state:
+
+    state                 is_blank  is_lost  is_rolled_back  must_refill  is_complete  is_first
+    blank                 yes       -        -               yes          -            -
+    lost                  -         yes      -               yes          -            -
+    rolled back           -         yes      yes             yes          -            -
+    complete, refilled    -         yes      -               -            yes          -
+    complete, never lost  -         -        -               -            yes          yes
+
+Two properties differ from the stored fields of the same names in `RefillState`. The property `is_complete` is also
+false while the directory `is_unchecked_copy`. The property `is_rolled_back` ends with the refill; the field stays set.
+
 The store adds its own findings, in `progress`: `doubt` is why the disk may lack writes, for example because it is a
 copy, and `failure` is why it accepts no more writes.
 
@@ -114,7 +126,9 @@ class DiskHistory:
         self._state = decode_stored("refill", _decode_state, store.fact(STATE_FACT) or first_state(is_new=True))
         self.progress = store.progress
         self._ceiling_at_start = stored_ceiling(store)
+        #: the wall-clock time of the last change of this disk, which `note_used` advances
         self._used_ms = decode_stored("time of the last change", int, store.fact(USED_FACT) or b"0")
+        #: If a rollback is found, this dates the snapshot, and `note_loss` keeps it as `RefillState.used_ms`.
         self._used_ms_at_start = self._used_ms
         #: called when a lost disk has been refilled
         self.on_refilled: Callable[[], None] = lambda: None
@@ -271,6 +285,7 @@ class DiskHistory:
         self.loss_reason = reason
         self.generation = generation
         self._is_loss_durable = False
+        # The records count as intact at first. `LostWrites`, an observer, clears this unless only chunks were lost.
         loss = Loss(has_records=True)
         if self.must_refill:
             # What the unfinished refill was to bring back is still missing.
@@ -282,6 +297,7 @@ class DiskHistory:
                 lost_before=lost_before,
                 is_rolled_back=not self.is_blank,
                 heals_by_default=self.heals_by_default,
+                # A disk that is still recovering from a rollback keeps the times of that snapshot.
                 used_until=self._state.used_until if self.is_rolled_back else self._ceiling_at_start,
                 used_ms=self._state.used_ms if self.is_rolled_back else self._used_ms_at_start,
             )

@@ -16,14 +16,6 @@ Rule: nodes tell each other what they are refilling. Peers that lack records at 
 The write quorum is not considered, since each bucket has its own, in a record that may be lost. While the file exists,
 the status fails, and the node refuses the scan that garbage collection needs from it (`replica.manifests`).
 
-When the mount is repaired, the *real disk* replaces the directory that was its *stand-in*. To peers, this looks like
-another loss. So the stand-in describes the real disk, its *predecessor*, both to its peers and in the alarm file: it
-lists the *positions* (points in the node's commit history) that it lacks. A disk that has reached these positions is
-the real one, and the loss is *undone*. The real disk raises the alarm only if:
-
-- clients have written to the stand-in (the real disk is *outdated*), and all other owners are companions; or
-- it has set records aside as deleted, although not all other owners could confirm the deletes.
-
 The evidence is collected in `DiskHistory.loss`; the class `disk_history.Loss` describes each field.
 
 Alternatives: without witnesses, two disks that die in a running cluster would always need an operator. The price is
@@ -54,7 +46,21 @@ def decode_predecessor(data: bytes | None) -> Predecessor | None:
 
 
 class LostWrites:
-    """Gathers the evidence on the loss of one node's disk, and judges it."""
+    """Gathers the evidence on the loss of one node's disk, and judges it.
+
+    "This disk" always means the directory on which the node runs now. After a missing mount, it has one of two roles:
+
+    1. The node starts on an empty directory, the *stand-in*. It learns which *positions* (points in the node's commit
+       history) it lacks. These identify the *real disk*, so it gives them to its peers and the alarm file, as a
+       `Predecessor`.
+    2. The mount is repaired, and the node starts on the real disk. To peers, this looks like another loss. But the disk
+       has reached those positions, so the loss is *undone*.
+
+    The real disk raises the alarm only if:
+
+    - clients have written to the stand-in (the real disk is *outdated*), and all other owners are companions; or
+    - it has set records aside as deleted, although not all other owners could confirm the deletes.
+    """
 
     def __init__(
         self, cluster: Cluster, disk: DiskHistory, file: LossFile, clock: Clock, stored_max: Callable[[], int]
@@ -73,11 +79,12 @@ class LostWrites:
         self._peers: dict[str, Refilling] = {}
         #: the real disk as the alarm file describes it, if it does
         self._disk_in_file = decode_predecessor(file.read())
-        #: Whether no client had written to this stand-in when the node started. If only peers can see the loss, the
-        #: node may have served clients before it was noticed.
-        self._began_unused = disk.is_blank or disk.progress.doubt is Doubt.BEHIND
+        # A blank disk, or one that sees for itself that it is behind, has served no clients since the loss. If only
+        # peers can see the loss, the node may have served clients before it was noticed.
+        self._had_no_client_writes_at_start = disk.is_blank or disk.progress.doubt is Doubt.BEHIND
         if file.path():
-            self._began_unused = self._disk_in_file is not None and not self._disk_in_file.is_outdated
+            # The alarm is from an earlier run, which has noted in the file whether clients wrote to the stand-in.
+            self._had_no_client_writes_at_start = self._disk_in_file is not None and not self._disk_in_file.is_outdated
         #: whether the file has yet to be created
         self._must_create_file = False
         #: set by the jobs that refill chunks
@@ -86,7 +93,10 @@ class LostWrites:
 
     @property
     def is_open(self) -> bool:
-        """Whether writes may be missing, so that this node's records must not be taken as complete."""
+        """Whether a possible loss is unresolved, so that this node's records must not be taken as complete.
+
+        That is so during the alarm, and while an old index that was set aside may have records which the node lacks.
+        """
         return self.is_noted or bool(self._file.unchecked_indexes())
 
     @property
@@ -107,7 +117,7 @@ class LostWrites:
 
     @property
     def predecessor(self) -> Predecessor | None:
-        """The disk that this one stands in for, None if there is none or nobody remembers it."""
+        """The real disk, if the node runs on a stand-in and knows which positions it lacks; otherwise None."""
         loss = self._disk.loss
         if loss.is_undone or not loss.missing:
             return None
@@ -115,8 +125,8 @@ class LostWrites:
 
     @property
     def _has_own_writes(self) -> bool:
-        """Whether clients may have written to this disk, in addition to what the refill has copied."""
-        return not self._began_unused or self._stored_max() > self._new_writes_after
+        """Whether clients may have written to the stand-in, in addition to what the refill has copied."""
+        return not self._had_no_client_writes_at_start or self._stored_max() > self._new_writes_after
 
     def _on_loss(self) -> None:
         """Add what is already known to the evidence on a new loss. A node without peers judges it at once."""
@@ -159,7 +169,7 @@ class LostWrites:
         self._disk.loss.missing = list(latest.items())
 
     def _recognize(self, predecessor: Predecessor | None) -> None:
-        """Mark the loss as undone if this is the real disk that a stand-in has described."""
+        """Mark the loss as undone if the node now runs on the real disk that an earlier stand-in has described."""
         if predecessor is not None and self._is_this_disk(predecessor):
             self._disk.loss.is_undone = True
             self._disk.loss.is_outdated |= predecessor.is_outdated
@@ -168,13 +178,15 @@ class LostWrites:
         return all(self._disk.progress.has_reached(Position(*position)) for position in predecessor.positions)
 
     def judge(self) -> None:
-        """Create or remove the alarm file. Raises StoreError.
+        """Decide whether writes may be lost, and create or remove the alarm file accordingly. Raises StoreError.
 
         Call this when all peers have been heard, and before the disk counts as complete.
 
         Removing the file lets garbage collection resume. That happens only if this disk has reached all positions that
         the file lists as missing, and none of the node's partitions may have lost writes.
         """
+        # The refill has copied the old records. Anything later than those counts as a new write from now on, even if
+        # its time is before the start of this node, as when clocks differ.
         self._new_writes_after = min(self._new_writes_after, self._stored_max())
         ring = self._cluster.view.reading_ring
         owner_sets = {frozenset(owners) for owners in ring.owners if self._cluster.me in owners}

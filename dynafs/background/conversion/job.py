@@ -116,12 +116,17 @@ class Conversion:
                 job.run_soon(self._retry_delay_s(began_s))
 
     def _retry_delay_s(self, began_s: float) -> float:
-        """Return the pause after a run that has converted nothing. It grows with the time since the last `wake`."""
+        """Return the pause after a run that has converted nothing.
+
+        The pause equals the time since the last `wake`, so it roughly doubles with each retry, beginning at
+        `anti_entropy_after_return_s`. It stops growing at `handoff_interval_s`. A slow run raises that cap to
+        `IDLE_FACTOR` times its duration, but not beyond `IDLE_S_MAX`.
+        """
         loop = self._cluster.loop
-        by_duration_s = min(IDLE_FACTOR * (loop.time() - began_s), IDLE_S_MAX)
-        longest_s = max(by_duration_s, self._settings.handoff_interval_s)
+        slow_run_cap_s = min(IDLE_FACTOR * (loop.time() - began_s), IDLE_S_MAX)
+        cap_s = max(slow_run_cap_s, self._settings.handoff_interval_s)
         backoff_s = max(loop.time() - self._woken_s, self._settings.anti_entropy_after_return_s)
-        return min(longest_s, backoff_s)
+        return min(backoff_s, cap_s)
 
     async def _convert_all(self, job: Job, view: RingView) -> None:
         """Build the backlog and work through it. After a change of the code, close the open segments first."""
@@ -137,15 +142,7 @@ class Conversion:
     async def _work_through(self, job: Job, view: RingView, backlog: Backlog) -> None:
         """Convert the backlog segment by segment. Stop if the ring changes."""
         async for pieces in backlog.by_segment(self._cluster.is_up):
-            bytes_by_outcome = Counter[Outcome]()
-            moves = self._moves(view, pieces, backlog, bytes_by_outcome)
-            # One piece is tried alone first. If it fails or stays pending, reading the others ahead would be a waste.
-            await self._window.run(job, islice(moves, 1))
-            if bytes_by_outcome.total() > bytes_by_outcome[Outcome.PENDING]:
-                await self._read_ahead(job, pieces)
-            # Each round takes as many further moves from the same iterator as the free space allows.
-            for first in moves:
-                await self._window.run(job, self._fitting(chain([first], moves)))
+            bytes_by_outcome = await self._convert_segment(job, view, pieces, backlog)
             if bytes_by_outcome[Outcome.CONVERTED]:
                 await self._compactor.free_soon(bytes_by_outcome[Outcome.CONVERTED])
             if self._cluster.view is not view:
@@ -157,6 +154,25 @@ class Conversion:
             if bytes_by_outcome[Outcome.COMPRESSIBLE]:
                 await backlog.note_examined(pieces[-1])
         self._show(view, backlog)
+
+    async def _convert_segment(
+        self, job: Job, view: RingView, pieces: Sequence[StoredChunk], backlog: Backlog
+    ) -> Counter[Outcome]:
+        """Convert the pieces of one segment, and return their stored bytes by outcome. Failed pieces are left out."""
+        # Each move adds its piece to this counter when the window runs it.
+        bytes_by_outcome = Counter[Outcome]()
+        remaining = self._moves(view, pieces, backlog, bytes_by_outcome)
+        # One piece is tried alone first. If it fails or stays pending, reading the others ahead would be a waste.
+        trial = islice(remaining, 1)
+        await self._window.run(job, trial)
+        has_trial_succeeded = any(size for outcome, size in bytes_by_outcome.items() if outcome is not Outcome.PENDING)
+        if has_trial_succeeded:
+            await self._read_ahead(job, pieces)
+        # The rest run in batches that fit the free space. Taking the first move of a batch shows whether any is left.
+        while (first := next(remaining, None)) is not None:
+            batch = self._fitting(chain([first], remaining))
+            await self._window.run(job, batch)
+        return bytes_by_outcome
 
     async def _read_ahead(self, job: Job, pieces: Sequence[StoredChunk]) -> None:
         """Load pieces into the page cache in one sweep. They are converted in another order, with syncs in between."""

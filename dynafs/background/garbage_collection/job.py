@@ -3,6 +3,10 @@
 A *reference* is stored beside a chunk, and names an upload that uses it. A delete or overwrite *releases* the
 reference, and to *confirm* it is to renew its time. A chunk is *misplaced* if the ring assigns it to other nodes.
 
+A reference that `is_released` is of one of two kinds. If it `has_ended`, its upload is known to be over, as after a
+delete. Otherwise it was released on a mere suspicion that it is unused (`is_guess`). Confirming a reference undoes
+either kind of release, unless `keeps_release` is passed.
+
 Problem: the space of overwritten, deleted and abandoned contents must be freed. But removing a chunk too early loses
 data, and a node that does not find a use for a chunk may be stale, may have an empty disk, or may ask too early.
 
@@ -22,8 +26,13 @@ A run reads only a queue on disk, so the work follows what was deleted. A refere
 4. If a delete has released it (`Reference.has_ended`), it is removed: after the scan, if it is the chunk's last one.
    Otherwise lost records may be the cause, so the `backstop` *marks* it in the queue and decides when it goes.
 
-Nodes scan together, so steps 3 and 4 wait until `scan_schedule` gives the collector a *turn*. A reclaim, which frees
-space at once, replaces the grace by a *clearance*: all members confirm that their transfers in flight have ended.
+The backstop is called in this order: `begin_run`; `is_waiting`, to skip references that it has already marked; after a
+scan, `mark`; `judge`, which decides whether all marked references must stay; and `may_drop` for each. Every run ends
+with `judge` too. `ask_for_review` has the marked references checked again, in case their records have returned.
+
+Nodes scan together, so steps 3 and 4 wait until `scan_schedule` gives the collector a *turn* to scan. (The unrelated
+`job.turn.give_way` only lets other tasks run.) A reclaim, which frees space at once, replaces the grace by a
+*clearance*: all members confirm that their transfers in flight have ended.
 
 Alternatives: reference counts across nodes cannot be kept exact while nodes fail. Trusting the coordinator of an
 overwrite would remove chunks that a stale owner may still return.
@@ -152,22 +161,22 @@ class GarbageCollector:
             except DynafsError as error:
                 job.note(error)
         # A second check frees nothing without a scan, so both wait for their turn.
-        has_turn = self._schedule.take_turn() or is_thorough or self.grace.clearance is not None
+        has_scan_turn = self._schedule.take_turn() or is_thorough or self.grace.clearance is not None
         # This becomes False if a scan fails, since further second checks would be in vain.
-        may_expire = has_turn
+        may_expire = has_scan_turn
         self.backlog.has_unchecked = False
-        self.backstop.begin_run(has_turn=has_turn)
+        self.backstop.begin_run(has_turn=has_scan_turn)
         # `_triage` counts the misplaced chunks anew in each run.
         self._handoff.strays.begin_count()
         candidates = Candidates()
         # The candidates come from the rows of the queue after `start`, up to `end`.
         start = b""
         end = b""
-        needs_turn = False
+        needs_scan_turn = False
         async for page in self._queue(b""):
             due = await self._triage(page)
-            if not needs_turn and not has_turn:
-                needs_turn = self._awaits_second_check(due)
+            if not needs_scan_turn and not has_scan_turn:
+                needs_scan_turn = self._awaits_second_check(due)
             expired = await self._check(due, may_expire=may_expire)
             assert all(due[reference] is not None for reference in expired), (
                 "a reference would expire at its first check"
@@ -184,7 +193,7 @@ class GarbageCollector:
         if candidates:
             await self._remove_unused(candidates, start, end)
         await self.backstop.judge(self._queue(b""))
-        if needs_turn:
+        if needs_scan_turn:
             await self._schedule.ask_for_turn()
         if job.status.mended > dropped_before:
             self._jobs.run_soon("compaction", self._limits.collect_soon_s)
@@ -227,6 +236,7 @@ class GarbageCollector:
         for entry in page:
             await self.job.turn.give_way()
             reference = entry.reference
+            # A reference is due unless it was confirmed recently. A release sets its time back to 1970, so it is due.
             if reference is not None and not is_within(reference, now_ms, self._age_ms):
                 self.backstop.has_unchecked |= not reference.has_ended
                 if not self.backstop.is_waiting(entry):
@@ -458,7 +468,10 @@ class GarbageCollector:
                 raise outcome
 
     def _is_settled(self, reference: Reference, known: Found) -> bool:
-        """Return whether all owners hold the version. If only some do, a write or delete is under way."""
+        """Return whether all owners hold the version. If only some do, a write or delete is under way.
+
+        Absent members that nothing waits for (`view.out`) need not hold it.
+        """
         upload = reference.key, reference.upload_id
         owners = self._cluster.owners(file_hash(reference.key))
         holders = known.stored_on[upload]
@@ -466,11 +479,14 @@ class GarbageCollector:
         if upload not in known.in_rows:
             return set(owners) - view.out <= set(holders)
         # An old version has a record of its own (a row), with other owners than the file but equally many.
-        return len(holders) >= max(len(owners) - len(view.out.difference(view.ring.vacated)), 1)
+        # Any absent member may be one of them, unless it is vacated: its partitions were given to the others.
+        possible_absent_owners = view.out.difference(view.ring.vacated)
+        return len(holders) >= max(len(owners) - len(possible_absent_owners), 1)
 
     async def _keep(self, reference: Reference) -> None:
         """Confirm a reference, and hint its chunk if other nodes own it."""
         chunk_id, upload_id, key, _ = reference
+        # Undo only the release that the check has refuted: one that was there before it, and is unchanged.
         # A release that has arrived during the check is the only record of its delete here.
         keeps_release = not reference.is_released or self._store.reference(chunk_id, upload_id) != reference
         await self._store.confirm_reference(chunk_id, upload_id, key, keeps_release=keeps_release, is_listed=True)

@@ -58,6 +58,7 @@ class BacklogWatch:
         self._compaction = BacklogAge("compaction", 1.5 * settings.compaction_interval_s, store)
         self._changed = asyncio.Event()
         deleted.on_changed = self._changed.set
+        # This callback answers `deleted.is_reclaiming`, since garbage collection cannot import this package.
         deleted.reclaims = self._reclaims
         #: the size of the deleted data when the last reclaim was started here
         self._tried_bytes = 0
@@ -76,8 +77,10 @@ class BacklogWatch:
         while True:
             self._changed.clear()
             with suppress(StoreError):  # the status reports a failing index
-                while not await self._store.count_deleted(PAGE_REFERENCES):
-                    pass
+                # After the index was opened, deleted data is counted once, a page per call. Later calls return at once.
+                is_counted = False
+                while not is_counted:
+                    is_counted = await self._store.count_deleted(PAGE_REFERENCES)
             self._look()
             if not (self._collection.size_bytes or self._compaction.size_bytes):
                 await self._changed.wait()
@@ -101,6 +104,8 @@ class BacklogWatch:
         """
         size_bytes = self._deleted.size_bytes
         space = self._store.space()
+        # Estimate what was deleted since the last reclaim began. If the backlog has grown, that is the growth. If it
+        # has shrunk, new deletes may hide behind what was freed, so the decrease counts, up to what still waits.
         new_bytes = min(abs(size_bytes - self._tried_bytes), size_bytes)
         if space is not None and new_bytes >= WORTHWHILE_SHARE * space.total_bytes:
             return True
@@ -111,7 +116,9 @@ class BacklogWatch:
         """Return whether the disk is full, and a reclaim has a chance to help."""
         if not self._deleted.size_bytes or not self._store.is_full():
             return False
-        return self._deleted.left_s is not None and not self._reclaimer.job.status.is_paused
+        # Collection has no estimate of its remaining time while it is paused or waits for a member.
+        is_collection_blocked = self._deleted.left_s is None
+        return not is_collection_blocked and not self._reclaimer.job.status.is_paused
 
     def _reclaims(self) -> bool:
         """Return whether a reclaim runs, or can be expected to start."""

@@ -89,7 +89,7 @@ class Scrubber:
 
     async def _scrub(self, job: Job) -> None:
         """Run or resume one pass over all chunks, and schedule the rest period after it."""
-        # A pass that began late has that much less time left.
+        # A pass that began late has that much less time left. This affects only its work budget, not `job.schedule`.
         job.backdate(job.schedule.delay_s)
         await self.retry_quarantined(job)
         usages = await segment_usage(self._store, job)
@@ -102,24 +102,43 @@ class Scrubber:
         last_segment = max((usage.number for usage in usages), default=0)
         cursor_limit = (last_segment + 1, 0)
         with closing(DiskOrder(job, self._store)) as order:
-            # This yields only the chunks that a full disk leaves out of the sorted list.
-            async for page in order.collect(cursor.is_due, cursor.after_id):
-                cursor = cursor._replace(after_id=order.yielded_until or cursor.after_id)
-                for batch in _batches(job, page):
-                    await job.save_position(msgspec.msgpack.encode(cursor))
-                    await self._check_batch(job, batch)
-            # What is not in the sorted list was read before a restart, or just now.
-            self._done_bytes += max(self._total_bytes - order.size_bytes, 0)
-            job.progress.begin("chunks", order.size_bytes)
-            while page := await order.take(PAGE_CHUNKS):
-                for batch in _batches(job, page):
-                    await self._check_batch(job, batch)
-                    last = (batch[-1].segment, batch[-1].offset)
-                    if cursor.last < last < cursor_limit:
-                        await job.save_position(msgspec.msgpack.encode(Cursor(last, open_ends, cursor.after_id)))
+            cursor = await self._list_chunks(job, order, cursor)
+            # `order.size_bytes` covers all chunks that were due, including any that `_list_chunks` has just verified.
+            read_in_earlier_runs_bytes = max(self._total_bytes - order.size_bytes, 0)
+            self._done_bytes += read_in_earlier_runs_bytes
+            await self._check_listed(job, order, cursor, open_ends, cursor_limit)
         # A pass that clients have slowed down, or that has left damage behind, must not delay the next one.
         took_s = job.schedule.pass_s
         job.rest(0.0 if job.has_error else min(took_s / BUSY_SHARE, self._cycle_s) - took_s)
+
+    async def _list_chunks(self, job: Job, order: DiskOrder, cursor: Cursor) -> Cursor:
+        """Fill `order` with the chunks that the pass has yet to read, and return the updated cursor.
+
+        A full disk may have no room for the list. `collect` then yields the chunks that do not fit, and they are
+        verified at once, with `Cursor.after_id` as the position. Otherwise it yields nothing.
+        """
+        async for overflow in order.collect(cursor.is_due, cursor.after_id):
+            cursor = cursor._replace(after_id=order.yielded_until or cursor.after_id)
+            for batch in _batches(job, overflow):
+                await job.save_position(msgspec.msgpack.encode(cursor))
+                await self._check_batch(job, batch)
+        return cursor
+
+    async def _check_listed(
+        self, job: Job, order: DiskOrder, cursor: Cursor, open_ends: Mapping[int, int], cursor_limit: tuple[int, int]
+    ) -> None:
+        """Verify the listed chunks in the order of the disk, with `Cursor.last` as the position.
+
+        cursor, cursor_limit: only positions between these two are saved.
+        open_ends: saved with each position; see `Cursor`.
+        """
+        job.progress.begin("chunks", order.size_bytes)
+        while page := await order.take(PAGE_CHUNKS):
+            for batch in _batches(job, page):
+                await self._check_batch(job, batch)
+                last = (batch[-1].segment, batch[-1].offset)
+                if cursor.last < last < cursor_limit:
+                    await job.save_position(msgspec.msgpack.encode(Cursor(last, open_ends, cursor.after_id)))
 
     async def _check_batch(self, job: Job, batch: Sequence[StoredChunk]) -> None:
         """Verify neighbouring chunks at the current pace, and read each suspect again by itself."""
@@ -152,6 +171,7 @@ class Scrubber:
 
     def _speedup(self, job: Job, planned_bytes_per_s: float) -> float:
         """Return the factor by which to exceed the planned pace, which grows with the lag of the pass."""
+        # `delay_s` is how late the pass began, and `pass_s` is the time since it began.
         lag_s = job.schedule.delay_s + job.schedule.pass_s - self._done_bytes / planned_bytes_per_s
         doublings = min(max(lag_s, 0.0) / (DOUBLING_SHARE * self._period_s), DOUBLINGS_MAX)
         # Rounded, so that a pass that is on time shows a steady limit.
