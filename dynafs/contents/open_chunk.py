@@ -36,6 +36,7 @@ KEPT_PERCENT_MAX = 40
 KEPT_WITHOUT_SPOOL_PERCENT_MAX = 75
 #: On a full disk, a client with slices in the spool is disconnected once it is this far behind the minimum rate.
 LAG_ON_FULL_DISK_S_MAX = 30.0
+DISK_CHECK_INTERVAL_S = 5.0
 
 
 class _Sums:
@@ -131,7 +132,7 @@ class OpenChunk:
 
     def _watch_disk(self, client: Client) -> None:
         """Check at intervals that a slow client does not keep space which other writes lack."""
-        self._disk_timer = asyncio.get_running_loop().call_later(LAG_ON_FULL_DISK_S_MAX / 6, self._watch_disk, client)
+        self._disk_timer = asyncio.get_running_loop().call_later(DISK_CHECK_INTERVAL_S, self._watch_disk, client)
         if self._spool.is_disk_full and client.is_waited_for and client.lag_s() >= LAG_ON_FULL_DISK_S_MAX:
             client.cut()
 

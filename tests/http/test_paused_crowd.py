@@ -19,7 +19,7 @@ CROWD = 140
 
 @pytest.fixture
 async def cluster(make_cluster):
-    cluster = make_cluster(**SINGLE, **ENCRYPTION)
+    cluster = make_cluster(**SINGLE, **ENCRYPTION, http={"header_timeout_s": 600.0})
     await cluster.start()
     return cluster
 
