@@ -75,7 +75,7 @@ class Exchange:
         refusal = None
         heartbeat = None if request.method in ("GET", "HEAD") else Heartbeat(request)
         if heartbeat is not None:
-            request.client.begin_write(request.headers)
+            request.client.dates.begin_write(request.client, request.headers)
         if self._audit.has_reads:
             request[NOTE_READ] = self._note_read
         try:
@@ -103,7 +103,7 @@ class Exchange:
         finally:
             if heartbeat is not None:
                 heartbeat.stop()
-                request.client.end_write()
+                request.client.dates.end_write()
         self._end(request, began_s, response, refusal)
         await self._queue_stranger(request)
         return response if heartbeat is None else await heartbeat.finish(response)

@@ -16,16 +16,18 @@ from aiohttp.http import RawRequestMessage
 from dynafs.admission.reservation import Transfer
 from dynafs.admission.scheduler import Scheduler
 from dynafs.admission.tickets import Ticket
-from dynafs.aiohttp_internals import Parsed, without_body
+from dynafs.aiohttp_internals import HandlerInternals, Parsed, without_body
 from dynafs.api.headers import SCHEME
 from dynafs.config import HttpSettings
+from dynafs.coordinator.sender import Presence
 from dynafs.errors import DynafsError, HeadersTooLarge, Overloaded, RequestInvalid
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
-from dynafs.http.connections.dating import DatedConnection
+from dynafs.http.connections.dating import RequestDates
 from dynafs.http.connections.intake import Intake
 from dynafs.http.connections.reading_watch import UNSENT_SIZE_BYTES_MAX, ReadingWatch, limit_unsent, unsent_share_bytes
 from dynafs.http.connections.rejections import Rejections
+from dynafs.http.connections.tcp_state import ACK_DELAY_S_MAX, tcp_state, wait_for_queued_close
 from dynafs.http.connections.tls.transport import TlsTransport
 from dynafs.http.overload import count_overload
 from dynafs.observe import metrics
@@ -43,7 +45,7 @@ FINISH_CHECK_S = 0.01
 CLEANUP_S = 0.25
 
 
-class ClientConnection(DatedConnection):
+class ClientConnection(HandlerInternals, web.RequestHandler):
     """One accepted connection."""
 
     __slots__ = (
@@ -55,6 +57,7 @@ class ClientConnection(DatedConnection):
         "_is_busy",
         "_is_counted",
         "_is_cut",
+        "_is_half_closed",
         "_limits",
         "_payload",
         "_reading",
@@ -64,6 +67,7 @@ class ClientConnection(DatedConnection):
         "_socket",
         "_unsent_bytes_max",
         "address",
+        "dates",
         "has_large_headers",
         "is_downloading",
         "is_ending",
@@ -71,6 +75,7 @@ class ClientConnection(DatedConnection):
         "request_count",
         "ticket",
         "tls_version",
+        "waking",
     )
 
     def __init__(
@@ -86,7 +91,9 @@ class ClientConnection(DatedConnection):
         **options: Any,
     ) -> None:
         """options: of aiohttp's RequestHandler."""
-        super().__init__(server, waking, loop=loop, **options)
+        super().__init__(server, loop=loop, **options)
+        self.waking = waking
+        self.dates = RequestDates()
         self.loop = loop
         self.ticket = Ticket(scheduler)
         self._limits = limits
@@ -95,7 +102,7 @@ class ClientConnection(DatedConnection):
         self._rejections = rejections
         self._socket: asyncio.Transport | None = None
         self._payload: StreamReader = EMPTY_PAYLOAD
-        self._is_admitted = self._is_busy = self._is_counted = self._is_cut = False
+        self._is_admitted = self._is_busy = self._is_counted = self._is_cut = self._is_half_closed = False
         #: the node stops, so the next response is the last one
         self.is_ending = False
         #: an `Outflow` sends the current response, and limits its memory
@@ -122,7 +129,7 @@ class ClientConnection(DatedConnection):
         self.address = str(peer[0]) if isinstance(peer, tuple) else ""
         self._is_counted = True
         now_s = time.monotonic()
-        self._note_accepted(transport, now_s)
+        self.dates.note_accepted(transport, self.waking, now_s)
         if limit := self._limits.admit(self, self.address, socket.fileno() if socket else 0, now_s):
             self._events.refused(limit, self.address)
         return limit
@@ -224,7 +231,7 @@ class ClientConnection(DatedConnection):
             self._add_to_trailers(len(data))
         else:
             self._head_size_bytes = 0
-            self._note_sending(len(data))
+            self.dates.note_sending(len(data))
 
     def _begin_requests(self, size_bytes: int) -> None:
         """Note that requests were parsed; the body of the last one in the queue may follow."""
@@ -254,16 +261,16 @@ class ClientConnection(DatedConnection):
         if not self._is_busy:
             self._is_busy = True
             self.request_count += 1
-            self._busy_since_s = time.monotonic()
+            self.dates.busy_since_s = time.monotonic()
             self._limits.begin_request(self)
 
     def _become_idle(self, *, has_more: bool = False) -> None:
         """No request is being handled. has_more: one has arrived already, and is about to be parsed."""
         if has_more:
             self.request_count -= 1  # one that falls back to the general path begins twice
-        elif self._sent_after_s < self._busy_since_s:
+        elif self.dates.sent_after_s < self.dates.busy_since_s:
             # Not the present: this process may have stood still since it sent the response.
-            self._sent_after_s = self._busy_since_s
+            self.dates.sent_after_s = self.dates.busy_since_s
         self._is_busy = False
         self._limits.end_request(self)
 
@@ -327,6 +334,27 @@ class ClientConnection(DatedConnection):
     def take_invitation(self) -> bool:
         """Return whether the request that aiohttp begins now has had its 100 Continue already."""
         return False
+
+    @property
+    def has_left(self) -> bool:
+        """Whether the client has closed the connection, or its side of it."""
+        return self._is_half_closed or self.transport is None
+
+    def presence(self) -> Presence:
+        """Return whether the client still waits, also if its close has not been read yet."""
+        if self.transport is None or self.transport.is_closing() or self._is_half_closed:
+            return "gone"
+        state = tcp_state(self.transport)
+        if state is None:
+            return "unsure"
+        if not state.is_open:
+            return "gone"
+        return "waiting" if state.received_s_ago > ACK_DELAY_S_MAX + state.close_delay_s else "unsure"
+
+    async def settle(self) -> None:
+        """Wait until a close that was queued behind the request would have arrived."""
+        if self.transport is not None:
+            await wait_for_queued_close(self.transport)
 
     async def finish_response(
         self, request: web.BaseRequest, resp: web.StreamResponse, start_time: float | None

@@ -94,7 +94,7 @@ class DirectConnection(ClientConnection):
         if self._direct is not None:
             self._unparsed += data
             if len(self._unparsed) < self._wanted_bytes:
-                self._note_sending(len(data))
+                self.dates.note_sending(len(data))
             elif self._arrival is not None and not self._arrival.done():
                 self._arrival.set_result(None)
             if len(self._unparsed) > self._wanted_bytes and self.transport is not None:
@@ -179,8 +179,8 @@ class DirectConnection(ClientConnection):
         # aiohttp does not see this request, so its keep-alive timer would eventually close the connection as idle.
         self.keep_alive(val=True)
         response = await respond(self)
-        if self._sender is not None:
-            self.end_write()
+        if self.dates.sender is not None:
+            self.dates.end_write()
         if response is not None:
             metrics.http.fast_path_count += 1
             is_sent = await self._send(response)
