@@ -6,7 +6,8 @@ elsewhere, and has written the object again. If it then gets a new stamp, it win
 Rule: every commit asks here after it has its stamp, and before it offers its version. From then on a delay is harmless,
 since later writes get greater stamps. The commit is refused if all of these hold:
 
-1. It is late: it may have been sent more than `PROMPT_S` ago.
+1. It is late: it may have been sent more than `PROMPT_S` ago. If it has come through a proxy, it may have been sent at
+   any time, since HAProxy delivers an upload whose client left while the proxy was still connecting.
 2. Its sender has gone. A sender that repeats refused requests (our client, or a node that forwards) states when it
    sent this one, and always counts as gone, so that nothing depends on the arrival of its close.
 3. A read quorum has a version that someone else may have written since. Without a stated time, the first `PROMPT_S`
@@ -67,6 +68,8 @@ class LateWrites:
             return False
         is_late = self._clock.monotonic_s() - sender.sent_after_s > PROMPT_S
         if is_late and sender.line is not None and sender.line.presence() != "waiting":
+            return False
+        if sender.is_proxied and sender.line is not None and sender.line.presence() == "gone":
             return False
         if stamp is not None:
             sender.own_times.add(stamp.time)
@@ -150,12 +153,14 @@ class LateWrites:
         return self._clock.wall_ms() - sent_ms > 1000 * PROMPT_S
 
     def _given_up_after_ms(self, sender: Sender) -> float:
+        if sender.is_proxied:
+            return _LONG_AGO_MS
         return self._clock.wall_ms() - 1000 * (self._clock.monotonic_s() - sender.sent_after_s - PROMPT_S)
 
     def _abandoned_ms(self, sender: Sender) -> float:
         """Return the time from which other writes overtake a late and abandoned request; infinity for any other."""
         times_ms: list[float] = [sender.stated_ms] if sender.stated_ms and self._is_late(sender.stated_ms) else []
-        is_late = self._clock.monotonic_s() - sender.sent_after_s > PROMPT_S
+        is_late = sender.is_proxied or self._clock.monotonic_s() - sender.sent_after_s > PROMPT_S
         if is_late and sender.line is not None and sender.line.presence() == "gone":
             times_ms.append(self._given_up_after_ms(sender))
         return min(times_ms, default=math.inf)

@@ -32,6 +32,7 @@ class Sender(msgspec.Struct):
     stated_ms: the wall-clock time of sending, from a sender that repeats a refused request; otherwise 0.
     own_times: the hybrid times of the versions that this request has written.
     earlier_times: the same for the preceding request of its connection.
+    is_proxied: a proxy has passed it on, and may have held it for any time before `sent_after_s`.
     is_queued_here: it has reached this owner promptly, so the owner's writes since then were ahead of it in a queue.
     is_settled: `Line.settle` has been awaited.
     is_answered: the request has ended. Tasks that it has started inherit the sender, but no longer act for it.
@@ -42,6 +43,7 @@ class Sender(msgspec.Struct):
     stated_ms: int = 0
     own_times: set[int] = set()
     earlier_times: Collection[int] = ()
+    is_proxied: bool = False
     is_queued_here: bool = False
     is_settled: bool = False
     is_answered: bool = False

@@ -182,6 +182,22 @@ async def test_healthy_node_tells_a_delayed_request_from_a_client_that_only_leav
         assert await nodes.call("GET", target) == b"after it"
 
 
+async def test_request_that_a_proxy_has_held_back_replaces_nothing(nodes):
+    def proxied(target, body):
+        return nodes.encode("PUT", target, body).replace(b"\r\n", b"\r\nx-forwarded-for: 127.0.0.9\r\n", 1)
+
+    for target in ("/demo/s3", "/v1/files/demo/native"):
+        for is_reused in (False, True):
+            await nodes.call("PUT", target, b"first" if is_reused else b"new")
+            reader, writer = await nodes.connect(target)
+            if is_reused:
+                writer.write(proxied(target, b"new"))
+                assert b" 20" in await reader.readline()
+            await leave_at_once(writer, proxied(target, b"old"))
+            assert b"would replace a later write" in await reader.read()
+            assert await nodes.call("GET", target) == b"new"
+
+
 async def test_slow_upload_of_a_client_that_half_closes_is_stored(nodes):
     for target, piece_bytes in (("/demo/small", 100), ("/v1/files/demo/large", 10_000)):
         body = b"x" * 100 * piece_bytes

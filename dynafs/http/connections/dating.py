@@ -55,9 +55,14 @@ class RequestDates:
     def begin_write(self, line: Line, headers: Mapping[str, str]) -> None:
         """Tell the commits of the current task whose request they carry out (`coordinator.late_writes`)."""
         stated_ms = _stated_ms(headers[SENT]) if SENT in headers else 0
-        # A proxy may have passed a later write on before this one, which only a stated time can show.
-        earlier_times = () if stated_ms else self._earlier_times
-        self.sender = Sender(line, self.sent_after_s, stated_ms, earlier_times=earlier_times)
+        # The proxy need not be a trusted one: a false header can only get its own request refused.
+        is_proxied = "X-Forwarded-For" in headers
+        if is_proxied and not self._earlier_times:
+            # A proxy holds a request while it connects. So the first write counts as late, and waits for a close.
+            self.sent_after_s = -math.inf
+        # A proxy may have passed a later write on before this one.
+        earlier_times = () if stated_ms or is_proxied else self._earlier_times
+        self.sender = Sender(line, self.sent_after_s, stated_ms, earlier_times=earlier_times, is_proxied=is_proxied)
         SENDER.set(self.sender)
 
     def end_write(self) -> None:

@@ -43,15 +43,27 @@ class _Attempt(SimClient):
         """Run a handler at a node, once the request is delivered."""
 
         async def handle(services: Services) -> T:
-            sender = Sender(self, services.clock.monotonic_s())
+            sender = await self._arrive(services)
             SENDER.set(sender)
-            await self.is_delivered.wait()
             try:
                 return await work(services)
             finally:
                 sender.is_answered = True
 
         return await super().ask(node, handle)
+
+    async def _arrive(self, services: Services) -> Sender:
+        sender = Sender(self, services.clock.monotonic_s())
+        await self.is_delivered.wait()
+        return sender
+
+
+class _ProxiedAttempt(_Attempt):
+    """One that waits in a proxy, so that it looks new when it reaches the node."""
+
+    async def _arrive(self, services: Services) -> Sender:
+        await self.is_delivered.wait()
+        return Sender(self, services.clock.monotonic_s(), is_proxied=True)
 
 
 async def _overtake(
@@ -61,6 +73,7 @@ async def _overtake(
     size_bytes: int | None,
     state: Presence = "gone",
     hold: Callable[[], Callable[[], None]] | None = None,
+    attempt_type: type[_Attempt] = _Attempt,
 ) -> None:
     """Give up a write at the first node, repeat it at the second, write again, and let the first attempt go on.
 
@@ -78,7 +91,7 @@ async def _overtake(
 
     expect(await stage.client.put(other, target, f"{name} first", SMALL), "the first write failed")
     await asyncio.sleep(TIMEOUT_S)
-    attempt = _Attempt(stage)
+    attempt = attempt_type(stage)
     release = attempt.is_delivered.set
     if hold is not None:
         release = hold()
@@ -131,6 +144,17 @@ async def _follow_closely(stage: Stage, target: Target) -> None:
     attempt.state = "gone"
     attempt.is_delivered.set()
     expect(await second, "a write was refused because of the one before it")
+
+
+@scenario(WorldOptions(nodes=4, partitions=8))
+async def abandoned_request_waits_in_a_proxy(stage: Stage) -> None:
+    """The later writes are older than the connection on which the request arrives."""
+    states: tuple[Presence, ...] = ("gone", "waiting")
+    for number, (is_owner, size_bytes, state) in enumerate(product((True, False), (None, SMALL), states)):
+        path = f"f{number}"
+        owners = stage.owners(path)
+        slow = owners[0] if is_owner else stage.non_owner(path)
+        await _overtake(stage, Target("demo", path), (slow, owners[1]), size_bytes, state, attempt_type=_ProxiedAttempt)
 
 
 @scenario(WorldOptions(clock_offsets_ms={"n2": -20_000}))

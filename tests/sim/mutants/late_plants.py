@@ -2,6 +2,7 @@
 
 from dynafs.coordinator import late_writes
 from dynafs.coordinator.late_writes import LateWrites
+from dynafs.coordinator.sender import Sender
 from dynafs.membership.clock_lag import ClockLag
 
 _check = LateWrites.check
@@ -15,6 +16,11 @@ async def _trust_earlier_read(self, *arguments, **options):
 def _assume_queue(self, stated_ms, real=LateWrites.forwarding_sender, **_):
     """Take every forwarded commit for one that runs in the order of arrival."""
     return real(self, stated_ms, has_queue=True)
+
+
+def _date_by_connection(self, sender, real=LateWrites._given_up_after_ms):
+    """Assume that a proxy passes each request on at once."""
+    return real(self, Sender(sender.line, sender.sent_after_s))
 
 
 async def _skip(_):
@@ -36,6 +42,7 @@ LATE_PLANTS = {
     "abandoned-request-trusts-old-read": [(LateWrites, "check", _trust_earlier_read)],
     "abandoned-request-trusts-clocks": [(ClockLag, "measure", _skip)],
     "abandoned-request-outruns-close": [(late_writes, "_settle", _skip)],
+    "abandoned-request-trusts-proxy": [(LateWrites, "_given_up_after_ms", _date_by_connection)],
     "abandoned-request-trusts-queue": [(LateWrites, "forwarding_sender", _assume_queue)],
     "abandoned-request-runs-at-owner": [(LateWrites, "time_to_state_ms", _state_no_time)],
 }
