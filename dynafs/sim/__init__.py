@@ -16,8 +16,8 @@ nodes must converge by themselves within a bounded time, every file is read thro
 history. `scenarios` are named experiments, each for one situation. `planting` loads deliberate bugs from the source
 tree (`tests/sim/mutants`), which the simulator must find.
 
-Not simulated: HTTP, TCP and the handshake (contract suites run them for real), and the inside of RocksDB (its log is
-assumed to keep a prefix of the writes, in order).
+Not simulated: HTTP and, except in worlds with `links`, TCP and the handshake (contract suites run them for real), and
+the inside of RocksDB (its log is assumed to keep a prefix of the writes, in order).
 
 Alternatives: fakes of the services would test the fakes. Fault injection in containers finds bugs but cannot replay
 them. The approach follows FoundationDB and TigerBeetle.
