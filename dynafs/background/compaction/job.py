@@ -128,16 +128,17 @@ class Compactor:
 
         Returns about how many bytes were freed. Raises StoreFailed with the cause if the job fails or is paused.
         """
-        before_bytes = self._freed_bytes
+        before_bytes = self.freed_bytes
         self._demand_count += 1
         try:
             await run_to_end(self.job)
         finally:
             self._demand_count -= 1
-        return self._freed_bytes - before_bytes
+        return self.freed_bytes - before_bytes
 
     @property
-    def _freed_bytes(self) -> int:
+    def freed_bytes(self) -> int:
+        """About how many bytes were freed since the start."""
         return self._segments.freed_bytes + self.index.freed_bytes
 
     async def free_soon(self, size_bytes: int) -> None:

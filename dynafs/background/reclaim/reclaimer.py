@@ -109,6 +109,8 @@ class Reclaimer:
         self._is_repeated = False
         self._collector.backstop.given_up_s = self._given_up_s
         self._given_up_s = -math.inf
+        # Compaction may start by itself, and finish, while the collector still runs.
+        before_bytes = self._compactor.freed_bytes
         try:
             with self._noting():
                 await self._collect()
@@ -116,7 +118,8 @@ class Reclaimer:
                 # Even if collection was refused, the space of chunks that were removed earlier can be freed.
                 self._begin("compacting")
                 with self._noting():
-                    self._freed_bytes += await self._compactor.free_now()
+                    await self._compactor.free_now()
+                    self._freed_bytes += self._compactor.freed_bytes - before_bytes
         finally:
             self._collector.backstop.given_up_s = -math.inf
             self._state = "done"

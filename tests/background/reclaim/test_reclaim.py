@@ -112,3 +112,21 @@ async def test_grace_stands_beside_an_earlier_release(tmp_path, session):
         assert segment_bytes(cluster, "n1") > MIB
     finally:
         await cluster.stop()
+
+
+async def test_report_includes_what_compaction_frees_while_the_collector_runs(make_cluster, monkeypatch):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    services = cluster.nodes["n1"].services
+    collect = services.reclaimer._collect
+
+    async def collect_and_be_overtaken():
+        await collect()
+        await services.compactor.free_now()
+
+    monkeypatch.setattr(services.reclaimer, "_collect", collect_and_be_overtaken)
+    async with DynafsClient(cluster.url()) as client:
+        await client.put("demo", "deleted", os.urandom(2 * MIB))
+        await client.delete("demo", "deleted")
+        (report,) = (await client.reclaim_space()).nodes
+    assert report.freed_bytes >= 2 * MIB
