@@ -36,6 +36,7 @@ from dynafs.coordinator.rounds import SLOW_S, SparingRound, pause_before, promis
 from dynafs.errors import (
     DynafsError,
     OutcomeUnknown,
+    Overtaken,
     PeerTimeout,
     PeerUnreachable,
     Promised,
@@ -106,12 +107,12 @@ class Decider:
     async def decide(self, goal: Goal) -> CommitDecision:
         """Run Paxos until the goal is decided, following any change of the ring.
 
-        Raises WriteQuorumLost, OutcomeUnknown, ClockSkewed.
+        Raises WriteQuorumLost, OutcomeUnknown, ClockSkewed, Overtaken.
         """
         # Both rounds of an attempt and `Goal.wanted` take one timeout at most, so it ends within `limits.decided_s`.
         deadline_s = self._cluster.loop.time() + self._cluster.timeout_s
         try:
-            return await with_current_ring(self._cluster, partial(self._decide_by, goal, deadline_s))
+            decision = await with_current_ring(self._cluster, partial(self._decide_by, goal, deadline_s))
         except (OutcomeUnknown, WriteQuorumLost):
             raise
         except DynafsError as error:
@@ -119,6 +120,9 @@ class Decider:
                 raise
             # For example a clock that is wrong. The owners have the version already, so it may take effect.
             raise _lost(goal, self._cluster.view, [], {self._cluster.me: error.code}) from error
+        if goal.is_withdrawn and not decision.is_written:
+            raise Overtaken
+        return decision
 
     async def try_store(self, goal: Goal, version: Version) -> bool:
         """Store a stamped version by the accept phase alone, without judging the current one.
@@ -238,13 +242,9 @@ class Decider:
         newest = promised.version
         effective = goal.effective_offer(promised.lineage)
         wanted = None
-        if effective is None:
-            wanted = await goal.wanted(promised, stamp)
-        if wanted is not None and not goal.is_upkeep:
-            await self.late_writes.check(
-                goal.key, goal.policy, stamp, promised.context, is_delete=not wanted.is_file, is_current=True
-            )
-        elif newest is not None:
+        if effective is None and not goal.is_withdrawn:
+            wanted = await self._wanted(goal, stamp, promised)
+        if newest is not None and (wanted is None or goal.is_upkeep):
             self.late_writes.note_restamped(newest.stamp, stamp)
         if wanted is not None:
             if not self._cluster.may_commit:
@@ -273,6 +273,26 @@ class Decider:
         return (
             None if stored_on is None else CommitDecision(promised.record(effective or newest), is_written, stored_on)
         )
+
+    async def _wanted(self, goal: Goal, stamp: Stamp, promised: PromisedState) -> Version | None:
+        """Return the goal's version, unless other writes have overtaken its request (`late_writes`).
+
+        Overtaken tells the sender that nothing was written, so it is raised here only if nothing was offered.
+        Otherwise the goal is withdrawn: the decision supersedes its offers first, as after a failed condition.
+        """
+        wanted = await goal.wanted(promised, stamp)
+        if wanted is None or goal.is_upkeep:
+            return wanted
+        try:
+            await self.late_writes.check(
+                goal.key, goal.policy, stamp, promised.context, is_delete=not wanted.is_file, is_current=True
+            )
+        except Overtaken:
+            if not goal.offered or promised.version is None:
+                raise
+            goal.withdraw()
+            return None
+        return wanted
 
     async def _accept(self, goal: Goal, record: Record, view: RingView) -> list[str] | None:
         """Run the accept phase; return the nodes that stored the record, or None if another attempt is needed.

@@ -79,6 +79,8 @@ class Goal:
         self.above = 0
         #: whether another write was in the way of an attempt
         self.is_contended = False
+        #: see `withdraw`
+        self.is_withdrawn = False
 
     async def wanted(self, promised: "PromisedState", stamp: Stamp) -> Version | None:  # noqa: ARG002  for subclasses
         """Return the version to write under a promised stamp, or None to leave the current one.
@@ -96,6 +98,10 @@ class Goal:
         if not is_unread:
             self._read.add(version.stamp)
         self.exceed(version.stamp.time)
+
+    def withdraw(self) -> None:
+        """Offer no further version. The decision goes on until the outcome of the earlier offers is certain."""
+        self.is_withdrawn = True
 
     def exceed(self, time: int) -> None:
         """Make all further stamps greater than a hybrid time."""

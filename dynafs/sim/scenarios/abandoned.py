@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 
 from dynafs.coordinator.sender import SENDER, Presence, Sender
 from dynafs.files.policy import BucketPolicy
+from dynafs.files.versioning import VersioningMode
 from dynafs.ring import file_hash
 from dynafs.services import Services
 from dynafs.sim.checks.whole_calls import WholeCalls
@@ -15,7 +16,9 @@ from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, scenario
-from dynafs.wire.messages.records import CommitVersion
+from dynafs.sim.versions.client import VersionClient
+from dynafs.wire.messages.message import Message
+from dynafs.wire.messages.records import CommitVersion, StoreRecord
 
 T = TypeVar("T")
 
@@ -205,3 +208,41 @@ async def abandoned_request_is_forwarded(stage: Stage) -> None:
     owner = stage.owners("passed")[0]
     stall = partial(_hold_stamps, stage.world.nodes[owner].services.stamps, only_first=True)
     await _overtake(stage, Target("demo", "passed"), (stage.non_owner("passed"), owner), SMALL, hold=stall)
+
+
+@scenario(WorldOptions(partitions=8))
+async def late_request_has_offered_its_version(stage: Stage) -> None:
+    """Another write interrupts the Paxos round of a forwarded commit, whose second round is late."""
+    await stage.client.ask("n1", lambda services: services.buckets.find_or_make("demo"))
+    versions = VersionClient(stage.world, stage.history, "demo")
+    expect(await versions.set_mode("n1", VersioningMode.ENABLED), "versioning cannot be enabled")
+    expect(await _interrupt(stage, versions, "f", "waiting"), "a client that still waited was refused")
+    expect(not await _interrupt(stage, versions, "g", "gone"), "an abandoned request has replaced a later write")
+
+
+async def _interrupt(stage: Stage, versions: VersionClient, path: str, state: Presence) -> bool:
+    """Let a write pass between the prepare and the accept of another, and return whether that one is served."""
+    decider, entry, rival = stage.owners(path)
+    key = Target("demo", path).file.key
+    is_rivals_turn = False
+
+    def is_held(_: str, request: Message) -> bool:
+        return isinstance(request, StoreRecord) and request.key == key and not is_rivals_turn
+
+    expect(await versions.put(decider, path, f"{path} first"), "the first write failed")
+    await asyncio.sleep(TIMEOUT_S)
+    accepts = Obstacle(stage, "holds", is_held)
+    attempt = _Attempt(stage)
+    attempt.is_delivered.set()
+    client = VersionClient(stage.world, stage.history, "demo", "attempt", connection=attempt)
+    slow = asyncio.create_task(client.put(entry, path, f"{path} slow"))
+    await accepts.met()
+    await asyncio.sleep(TIMEOUT_S)
+    attempt.state = state
+    is_rivals_turn = True
+    # As in a restart, the nodes disagree on who decides.
+    stage.world.nodes[rival].membership.note_draining(frozenset({decider, entry}))
+    expect(await versions.put(rival, path, f"{path} new"), "the next write failed")
+    stage.world.nodes[rival].membership.note_draining(frozenset())
+    accepts.lift()
+    return bool(await slow)

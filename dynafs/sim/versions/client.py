@@ -41,11 +41,13 @@ RESTORE_PAGE_FILES = 2
 class VersionClient:
     """Sends requests to any node. Writes return the id of their version, empty unless they were acknowledged."""
 
-    def __init__(self, world: World, history: History, bucket: str, name: str = "client") -> None:
+    def __init__(
+        self, world: World, history: History, bucket: str, name: str = "client", connection: SimClient | None = None
+    ) -> None:
         self._world = world
         self._history = history
         self._name = name
-        self._connection = SimClient(world, history, name)
+        self._connection = connection or SimClient(world, history, name)
         self.bucket = bucket
         self.log = history.versioned.setdefault(bucket, BucketLog())
 

@@ -1,8 +1,10 @@
 """Bugs in the rule for requests whose client has gone."""
 
 from dynafs.coordinator import late_writes
+from dynafs.coordinator.goal import Goal
 from dynafs.coordinator.late_writes import LateWrites
 from dynafs.coordinator.sender import Sender
+from dynafs.errors import Overtaken
 from dynafs.membership.clock_lag import ClockLag
 
 _check = LateWrites.check
@@ -37,7 +39,13 @@ def _state_no_time(_):
     return 0
 
 
+def _refuse_at_once(_):
+    """Refuse a late request while its earlier offer may still take effect."""
+    raise Overtaken
+
+
 LATE_PLANTS = {
+    "late-offer-left-open": [(Goal, "withdraw", _refuse_at_once)],
     "abandoned-request-runs": [(LateWrites, "passes", _always_pass)],
     "abandoned-request-trusts-old-read": [(LateWrites, "check", _trust_earlier_read)],
     "abandoned-request-trusts-clocks": [(ClockLag, "measure", _skip)],
