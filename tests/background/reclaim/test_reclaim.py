@@ -118,13 +118,13 @@ async def test_report_includes_what_compaction_frees_while_the_collector_runs(ma
     cluster = make_cluster(count=1, n=1, r=1, w=1)
     await cluster.start()
     services = cluster.nodes["n1"].services
-    collect = services.reclaimer._collect
+    collect = services.collector.run_at_once
 
-    async def collect_and_be_overtaken():
-        await collect()
+    async def collect_and_be_overtaken(clearance=None):
+        await collect(clearance)
         await services.compactor.free_now()
 
-    monkeypatch.setattr(services.reclaimer, "_collect", collect_and_be_overtaken)
+    monkeypatch.setattr(services.collector, "run_at_once", collect_and_be_overtaken)
     async with DynafsClient(cluster.url()) as client:
         await client.put("demo", "deleted", os.urandom(2 * MIB))
         await client.delete("demo", "deleted")
