@@ -188,6 +188,12 @@ class AccessKeys:
         secret = self._sealer.open(key.id, key.sealed_secret)
         return None if secret is None else KnownKey(key, secret)
 
+    def drop_all(self) -> None:
+        """Drop all that is cached, so that the next request of each key reads its record."""
+        self._cache.clear()
+        self._missing.clear()
+        self._listed.clear()
+
     def _drop(self, key_id: str) -> None:
         self._cache.note_change(key_id)
         self._missing.remove(key_id)

@@ -80,6 +80,10 @@ class BucketSettings:
         #: called with a bucket whose settings this node may have changed
         self.observers: list[Callable[[str], None]] = []
 
+    def drop_all(self) -> None:
+        """Drop the cached settings of all buckets."""
+        self._cache.clear()
+
     async def find(self, bucket: str) -> Mapping[str, str]:
         """Return a bucket's settings, up to `LIFETIME_S` old. Raises NotFound, ReadQuorumLost."""
         cached = self._cache.get(bucket)

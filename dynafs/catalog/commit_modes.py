@@ -52,6 +52,7 @@ class CommitModes:
         gate.forget = buckets.drop
         # A virtual machine that is reverted to a snapshot gets its old cache back, too.
         disk.observe(buckets.drop_all)
+        disk.observe(settings.drop_all)
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that switch a bucket."""

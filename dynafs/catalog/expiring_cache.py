@@ -62,3 +62,9 @@ class ExpiringCache(Generic[T]):
         self._changes += 1
         self.remove(key)
         self.reads.drop(key)
+
+    def clear(self) -> None:
+        """Remove all entries, and distrust all running reads."""
+        self._changes += 1
+        self._entries.clear()
+        self.reads.drop_all()

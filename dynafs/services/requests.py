@@ -256,6 +256,8 @@ class RequestServices(GroundServices):
             self.waking,
             self._founder_since_ms,
         )
+        # Nodes that took themselves for a new cluster may have created a key that the real one has revoked.
+        self.disk.observe(self.access_keys.drop_all)
         self.roles = Roles(self.access_keys, self.upgrade)
         self.sessions = Sessions(self.access_keys, clock, self.settings.cluster.secret)
         self.public_access = PublicAccess(self.access_keys, buckets, clock, settings)

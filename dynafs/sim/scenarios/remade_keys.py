@@ -2,15 +2,17 @@
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import suppress
 
 from dynafs.access.key import FIRST_KEY_NAME, AccessKey
 from dynafs.config.sections import DAY_S
+from dynafs.errors import ReadQuorumLost
 from dynafs.services import Services
 from dynafs.sim.client import SimClient
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import HEALING
 from dynafs.sim.errors import PromiseBroken
-from dynafs.sim.scenarios.stage import Stage, scenario
+from dynafs.sim.scenarios.stage import Stage, scenario, until
 
 TWO = ("n1", "n2")
 FIRST_SECRET = "the first secret"  # noqa: S105
@@ -46,6 +48,18 @@ async def _check_closed(stage: Stage, wanted: dict[str, str | None]) -> None:
             raise PromiseBroken("closed", f"{node} has the keys {found} instead of {wanted}")
 
 
+async def _meet_real_disk(stage: Stage, name: str) -> None:
+    """Start a node that has the revocation. The key must stop working at once, although it was just used."""
+    world = stage.world
+    client = SimClient(world, stage.history)
+    await client.ask("n1", lambda services: services.access_keys.find("revoked"))
+    world.start(name)
+    await until(lambda: all(world.nodes[one].services.disk.is_lost for one in TWO))
+    with suppress(ReadQuorumLost):
+        if await client.ask("n1", lambda services: services.access_keys.find("revoked")):
+            raise PromiseBroken("closed", "n1 has met a real disk, and still accepts the revoked key")
+
+
 async def _run(stage: Stage, emptied: Sequence[str], *, outdated: str = "") -> None:
     """emptied: the nodes that start without their disks. outdated: one that misses the revocation."""
     world = stage.world
@@ -74,8 +88,10 @@ async def _run(stage: Stage, emptied: Sequence[str], *, outdated: str = "") -> N
     await client.ask("n2", lambda services: services.access_keys.end_sessions("revoked"))
 
     for name in world.names:
-        if name not in emptied:
+        if name == outdated:
             world.start(name)
+        elif name not in emptied:
+            await _meet_real_disk(stage, name)
     for name in emptied:
         await asyncio.sleep(REPAIR_S)
         world.kill(name)

@@ -1,6 +1,7 @@
 """Planted bugs that bring a revoked access key back."""
 
 from dynafs.background.garbage_collection import tombstones
+from dynafs.catalog.access_keys import AccessKeys
 from dynafs.replica import remade_keys
 
 
@@ -19,7 +20,12 @@ def _time_of_stamp(version):
     return version.stamp.time
 
 
+def _keep_cache(_):
+    """Go on using the keys that were read before a loss was found."""
+
+
 KEY_PLANTS = {
+    "remade-key-stays-cached": [(AccessKeys, "drop_all", _keep_cache)],
     "key-created-anew-wins": [(remade_keys, "_was_made_again", _never_again)],
     "revocation-of-first-key-reaped": [(tombstones, "is_reapable", _any_tombstone)],
     "kept-key-outranks-its-revocation": [(remade_keys, "_written", _time_of_stamp)],
