@@ -51,7 +51,8 @@ async def body_of(request: web.BaseRequest, pace: Pace, size_bytes_min: int | No
     piece_size_bytes = 0
     try:
         while not content.at_eof():
-            if intake is not None:
+            # The request's own turn covers the first piece. Waiting pieces would make its client look like a crowd.
+            if intake is not None and piece_size_bytes:
                 await cast("ClientRequest", request).client.ticket.next_turn(piece_size_bytes)
             # Nothing changes the intake's buffer any more, so it can stand in for a copy.
             if intake is not None and (piece := cast("bytes", await intake.receive())):
