@@ -262,6 +262,7 @@ class Decider:
             return None if acked is None else CommitDecision(promised.record(version), is_written=True, stored_on=acked)
         is_written = effective is not None
         if newest is None:
+            _check_nothing_offered(goal)
             return CommitDecision(EMPTY, is_written, promised.up_to_date)
         # An offer above the current version could still take effect later, unless a new stamp supersedes it.
         are_offers_settled = is_written or not goal.offered or newest.stamp > max(goal.offered)
@@ -288,7 +289,7 @@ class Decider:
                 goal.key, goal.policy, stamp, promised.context, is_delete=not wanted.is_file, is_current=True
             )
         except Overtaken:
-            if not goal.offered or promised.version is None:
+            if not goal.offered:
                 raise
             goal.withdraw()
             return None
@@ -405,6 +406,12 @@ def _promised_state(replies: Mapping[str, Answer[RecordReply]], goal: Goal, view
         context = join(context, record.context)
     reached_ms = max([reply.message.reached_ms for reply in replies.values()], default=0)
     return PromisedState(newest, context, stored.verdict is Verdict.MET, up_to_date, clocks_ms, reached_ms)
+
+
+def _check_nothing_offered(goal: Goal) -> None:
+    """Raise OutcomeUnknown if an offer is open. Where the owners have no version, there is none to store above it."""
+    if goal.offered:
+        raise OutcomeUnknown
 
 
 def _check_is_contended(goal: Goal, view: RingView, tally: WriteFold) -> None:

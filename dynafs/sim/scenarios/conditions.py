@@ -3,11 +3,16 @@
 import asyncio
 import random
 
+from dynafs.coordinator.forwarding import Receipt
 from dynafs.files import FileName
-from dynafs.sim.client import SimClient, Target
+from dynafs.files.write_condition import WriteCondition
+from dynafs.gateway import BodyInfo, Write
+from dynafs.services import Services
+from dynafs.sim.client import SimClient, Target, pieces_of
 from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.stage import Stage, expect, resume_jobs, scenario, stop_jobs
-from dynafs.wire.messages.records import PrepareRecord
+from dynafs.wire.messages.records import PrepareRecord, StoreRecord
 
 #: Few partitions, so that the end of a run takes little time.
 SMALL_WORLD = WorldOptions(partitions=8)
@@ -235,3 +240,45 @@ async def only_copy_is_at_a_fallback_below_promises(stage: Stage) -> None:
     await asyncio.sleep(60.0)
     expect(not fallback.store.read_record(key), "the fallback keeps its copy for ever")
     expect(await stage.get("n1", "f") and stage.last("f") is None, "a version appeared below the promises")
+
+
+@scenario(SMALL_WORLD)
+async def second_attempt_finds_no_version(stage: Stage) -> None:
+    """One owner alone has a failed write, and the offer of a conditional write on top of it. The second attempt hears
+    only from the others. Its condition fails there, but the offer can still take effect."""
+    first, *others = stage.owners("f")
+    target = Target("demo", "f")
+    body = stage.history.new_body("offered", 30)
+
+    async def replace_any(services: Services) -> Receipt:
+        write = Write(target.file, WriteCondition(if_match="*"))
+        info = BodyInfo(len(body), metadata={"value": "offered"})
+        return (await services.gateway.put(write, info, pieces_of(body, len(body), 0.0))).receipt
+
+    async def interrupt(services: Services) -> None:
+        prepare = PrepareRecord(target.file.key, await services.stamps.next(above=0), services.cluster.view.version)
+        await services.cluster.ask_all(others, prepare)
+
+    def is_sent_on(node: str, request: object) -> bool:
+        return isinstance(request, StoreRecord) and node != first
+
+    await stage.put(first, "other", "creates the bucket")
+    stop_jobs(stage, "anti-entropy", "walk", "handoff")
+    stores = Obstacle(stage, "fails", is_sent_on)
+    expect(not await stage.put(first, "f", "failed", 30), "one owner has acknowledged a write")
+    await asyncio.sleep(0.1)
+    stores.lift()
+    accepts = Obstacle(stage, "holds", is_sent_on)
+    replacing = asyncio.create_task(stage.client.write(first, target, "offered", replace_any))
+    await accepts.met()
+    await asyncio.sleep(0.1)
+    await stage.client.ask(others[0], interrupt)
+    prepares = Obstacle(stage, "fails", lambda node, request: isinstance(request, PrepareRecord) and node == first)
+    accepts.lift()
+    await replacing
+    outcome = stage.client.last_outcome
+    prepares.lift()
+    await stage.get(first, "f")
+    is_refused = outcome not in ("unknown", "done")
+    expect(not (is_refused and stage.last("f") == "offered"), f"a write has taken effect after {outcome}")
+    resume_jobs(stage)

@@ -1,6 +1,6 @@
 """Bugs in the rule for requests whose client has gone."""
 
-from dynafs.coordinator import late_writes
+from dynafs.coordinator import decision, late_writes
 from dynafs.coordinator.goal import Goal
 from dynafs.coordinator.late_writes import LateWrites
 from dynafs.coordinator.sender import Sender
@@ -44,7 +44,12 @@ def _refuse_at_once(_):
     raise Overtaken
 
 
+def _forget_offers(_):
+    """Refuse a write for certain because a quorum has no version, although another owner has its offer."""
+
+
 LATE_PLANTS = {
+    "unseen-offer-left-open": [(decision, "_check_nothing_offered", _forget_offers)],
     "late-offer-left-open": [(Goal, "withdraw", _refuse_at_once)],
     "abandoned-request-runs": [(LateWrites, "passes", _always_pass)],
     "abandoned-request-trusts-old-read": [(LateWrites, "check", _trust_earlier_read)],
