@@ -24,7 +24,7 @@ from dynafs.files.bucket_fields import created_ms
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.gateway.files import FileGateway
 from dynafs.gateway.requests import NO_OVERRIDE
-from dynafs.gateway.restore import Authorize, ChooseAcl, Restored, RestoreOutcome, Restorer
+from dynafs.gateway.restore import Authorize, ChooseAcl, Restored, RestoreOutcome, Restorer, check_undoable
 from dynafs.jobs.tasks import gather_bounded
 from dynafs.membership.peer_clocks import PeerClocks
 from dynafs.ports import Clock
@@ -159,8 +159,7 @@ class HistoryGateway:
         """
         await authorize(Action.LIST_VERSIONS, wanted.bucket, wanted.folder)
         moment = await self._moment(wanted.bucket, wanted.at_ms)
-        if not moment.versioning.is_enabled:
-            raise BucketStateInvalid(f"enable versioning in {wanted.bucket} first, so that the restore can be undone")
+        await check_undoable(self._buckets, wanted.bucket)
         started_ms, last_path = _parse_cursor(after)
         cursor_ms = started_ms or await self.now_ms()
         limit = min(max(limit, 1), RESTORED_FILES_MAX)
@@ -178,7 +177,14 @@ class HistoryGateway:
         if not (after or files or next_page):
             warnings.append(no_history(f"{wanted.bucket}/{wanted.path}".removesuffix("/")))
         restorer = Restorer(
-            self._files, wanted.bucket, authorize, wanted.is_dry_run, started_ms, wanted.actor, wanted.choose_acl
+            self._files,
+            wanted.bucket,
+            authorize,
+            wanted.is_dry_run,
+            started_ms,
+            wanted.actor,
+            wanted.choose_acl,
+            self._buckets,
         )
         deadline_s = self._clock.monotonic_s() + RESTORE_PAGE_S
         # The first object is always restored, so that each page makes progress.

@@ -15,9 +15,19 @@ from functools import partial
 from typing import NamedTuple, Protocol
 
 from dynafs.access import Action
+from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.point_in_time import PastFile
 from dynafs.contents.moves import Attributes
-from dynafs.errors import DynafsError, NotFound, OutcomeUnknown, Overloaded, PeerError, PreconditionFailed, QuorumError
+from dynafs.errors import (
+    BucketStateInvalid,
+    DynafsError,
+    NotFound,
+    OutcomeUnknown,
+    Overloaded,
+    PeerError,
+    PreconditionFailed,
+    QuorumError,
+)
 from dynafs.events.event import FindActor
 from dynafs.files import FileName, Version
 from dynafs.files.acls import Acl
@@ -81,6 +91,7 @@ class Restorer(NamedTuple):
     started_ms: int | None
     actor: FindActor
     choose_acl: ChooseAcl | None
+    buckets: Buckets
 
     async def restore(self, file: PastFile) -> Restored:
         """Give a file its earlier state. Errors are in the result."""
@@ -111,15 +122,19 @@ class Restorer(NamedTuple):
         return result._replace(new_version_id=await self._write(file))
 
     async def _admit(self, file: PastFile) -> None:
-        """Raise unless the client may read the old version and write the object, or delete one that did not exist."""
+        """Raise unless the client may read the old version and write the object, or delete one that did not exist.
+
+        Versioning must also still be enabled.
+        """
         if file.then:
             await self.authorize(Action.GET_VERSION, self.bucket, file.path, file=file.then.version)
         await self.authorize(Action.PUT_FILE if file.then else Action.DELETE_FILE, self.bucket, file.path)
+        await check_undoable(self.buckets, self.bucket)
 
     async def _write(self, file: PastFile) -> str:
         """Add a copy of the old version, or a delete marker, and return its id.
 
-        The caller must have seen that versioning is enabled, so that the replaced version stays in the history.
+        `_admit` has seen that versioning is enabled, so that the replaced version stays in the history.
         """
         name = FileName(self.bucket, file.path)
         condition = WriteCondition(upload_id=file.head.upload_id)
@@ -165,6 +180,13 @@ class Restorer(NamedTuple):
         # A restored version may differ from the old one in its ACL.
         attributes = await self._attributes(FileName(self.bucket, file.path), old)
         return attributes.of(old).contents == current.contents
+
+
+async def check_undoable(buckets: Buckets, bucket: str) -> None:
+    """Raise BucketStateInvalid unless versioning is enabled. While it is suspended, writes replace null versions."""
+    versioning = await buckets.versioning(bucket)
+    if not versioning.is_enabled:
+        raise BucketStateInvalid(f"enable versioning in {bucket} first, so that the restore can be undone")
 
 
 def _result(file: PastFile, outcome: RestoreOutcome) -> Restored:

@@ -97,6 +97,19 @@ async def test_writes_between_listing_and_commit_stay(bucket):
 
 
 @with_bucket
+async def test_restore_stops_writing_when_versioning_is_suspended(bucket):
+    at_ms, _ = await damage(bucket)
+    versions = await bucket.versions()
+
+    async def suspend_first(action, *_, **__):
+        if action == Action.PUT_FILE:
+            await bucket.switch(VersioningMode.SUSPENDED)
+
+    assert await bucket.restore(at_ms, "replaced", authorize=suspend_first) == {"replaced": "failed"}
+    assert await bucket.versions() == versions
+
+
+@with_bucket
 async def test_writes_ahead_of_the_cursor_stay(bucket):
     at_ms, _ = await damage(bucket)
     page = await bucket.history.restore(Restore(BUCKET, "", at_ms), "", 3, bucket.authorize)
