@@ -193,8 +193,9 @@ class PosixSegments:
         self.open_files_max = open_segments_max()
 
     def numbers(self) -> list[int]:
-        """Return the numbers of all segments, ascending."""
-        return sorted(int(file.stem) for file in files_in(self._path, suffix=".segment"))
+        """Return the numbers of all segments, ascending. Files such as `._00000001.segment` are ignored."""
+        numbered = [file for file in files_in(self._path, suffix=".segment") if file.stem.isdecimal()]
+        return sorted(int(file.stem) for file in numbered if file.name == segment_name(int(file.stem)))
 
     def size_bytes(self, number: int) -> int:
         """Return a segment's size."""
