@@ -40,5 +40,7 @@ class ClockLag:
             clocks_ms = [call.result().message.wall_ms for call in calls if has_replied(call)]
             slowest_ms = min(clocks_ms, default=asked_ms)
             # Network delay cannot explain a clock that shows a time before the request was sent.
-            self.lag_ms = self._clock.wall_ms() - slowest_ms if slowest_ms < asked_ms else 0
+            lag_ms = self._clock.wall_ms() - slowest_ms if slowest_ms < asked_ms else 0
+            # The slow clock may be that of a member whose reply is late.
+            self.lag_ms = lag_ms if len(clocks_ms) == len(calls) else max(lag_ms, self.lag_ms)
             self._measured_s = self._clock.monotonic_s()
