@@ -36,6 +36,12 @@ class Tally:
         has_grown_during_long_run = before.deleting_s > LONG_S and self.due > before.due
         return fails_more or has_grown_during_long_run
 
+    def growth_since(self, before: "Tally") -> str:
+        """Return the count that has made this run worse, in words."""
+        if self.due > before.due:
+            return f"a run has found {self.due} items to delete, the one before {before.due}"
+        return f"a run has failed to delete {self.failed} items, the one before {before.failed}"
+
 
 class Backlog:
     """Compares the current run and the last two runs of one job on one node."""
@@ -49,7 +55,7 @@ class Backlog:
         self._before_last = Tally()
 
     def end_run(self) -> None:
-        """Begin a new tally. A long run is followed by the next at once."""
+        """Begin a new tally. A long run is followed by the next at once, unless all its deletes have failed."""
         self._before_last = self._last
         self._last = self.run
         self.run = Tally()
@@ -60,7 +66,7 @@ class Backlog:
         """Return a warning if the backlog grows."""
         for run, before in ((self.run, self._last), (self._last, self._before_last)):
             if run.is_worse_than(before):
-                return [self._problem(run, f"a run has found {run.due} items to delete, the one before {before.due}")]
+                return [self._problem(run, run.growth_since(before))]
         if self.run.deleting_s > TOO_LONG_S:
             hours = counted(int(self.run.deleting_s // 3600), "hour")
             return [self._problem(self.run, f"it has been deleting for {hours}")]

@@ -8,6 +8,7 @@ from itertools import count
 import pytest
 from msgspec.structs import replace
 
+from dynafs.background.expiry.backlog import Backlog, Tally
 from dynafs.config import HealingSettings
 from dynafs.errors import Overloaded
 from dynafs.files import FileName
@@ -284,6 +285,15 @@ def test_run_resumes_after_a_restart(name, bucket):
         assert starts[0] > b"0" * 24 + b"01000"
 
     on_one_node(test)()
+
+
+def test_warning_about_failed_deletes_counts_those():
+    backlog = Backlog("lifecycle", "n1", bool)
+    for due, failed in ((1000, 2), (10, 5)):
+        backlog.run = Tally(due, failed)
+        backlog.end_run()
+    [problem] = backlog.problems()
+    assert "failed to delete 5 items, the one before 2" in problem.text
 
 
 async def backlog_warnings(cluster):
