@@ -24,7 +24,7 @@ class Founding:
 
     @property
     def has_unknown_peers(self) -> bool:
-        """Whether this node is alone in its ring, but has been told of a later one."""
+        """Whether this node is alone in its ring, but a peer with a newer ring has refused its key."""
         return not self._cluster.others and self._register.refusal is not None
 
     def is_allowed(self, answered: Collection[str]) -> bool:
@@ -41,6 +41,7 @@ class Founding:
         lacks_majority = 2 * len(absent) > len(cluster.others)
         if lacks_majority or (self._needs_all and cluster.is_member):
             return False
+        # A peer that refuses this node, or that is connected, may have the data.
         if self._register.refusal is not None or any(map(cluster.is_up, absent)):
             return False
         if self._grace_until_s is None:

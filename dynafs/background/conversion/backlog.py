@@ -3,8 +3,8 @@
 A *piece* is a whole copy of a chunk, or one of its fragments. With coding on, the backlog has the whole copies that are
 worth coding; with coding off, it has all fragments.
 
-Pieces are listed segment by segment, so that compaction can free each segment file soon. In the order of ids, no
-segment would be half dead before half of all data was stored in both forms.
+Pieces are listed segment by segment, so that compaction can free each segment file soon. In the order of ids, all
+segments would empty at the same slow rate, and much of the data would be stored in both forms meanwhile.
 
 A copy stays whole if compression saves more than coding would, which may show only when it is read. So that later runs
 do not read it again, each segment has a stored offset up to which it is *examined*. That offset does not advance while
@@ -69,6 +69,7 @@ class Backlog:
             before_bytes = self.size_bytes
             for _, in_segment in groupby(pieces, key=lambda piece: piece.segment):
                 yield list(in_segment)
+            # Meanwhile, the caller has subtracted the pieces that it has converted.
             has_progressed = self.size_bytes != before_bytes
             if not has_progressed and self._is_member_down(is_up):
                 # The rest most likely waits for the same node.

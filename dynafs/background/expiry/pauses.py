@@ -81,7 +81,7 @@ class Pauses:
         return self._orders.get(name, _NO_ORDER).is_paused
 
     async def order(self, name: str, *, is_paused: bool) -> None:
-        """Pause or resume a job on all nodes. Raises StoreError, and WriteQuorumLost if a majority may not know."""
+        """Pause or resume a job on all nodes. Raises StoreError, and WriteQuorumLost if most may miss a pause."""
         cluster = self._cluster
         # The first exchange finds the highest number so far, and the second spreads the new order.
         await self._share()

@@ -59,7 +59,10 @@ async def ask_about_orphans(cluster: Cluster) -> Poll[OrphanReport]:
 
 
 def must_hold(asked: Poll[OrphanReport]) -> bool:
-    """Return whether all orphans stay. One member's doubt counts for all: they hold pieces of the same objects."""
+    """Return whether all orphans stay, because a member is silent, lacks records or has suspiciously many orphans.
+
+    One such member is enough, since all members hold pieces of the same objects.
+    """
     return bool(asked.failures) or any(
         report.lacks_records or report.tally.is_alarming for report in asked.replies.values()
     )
