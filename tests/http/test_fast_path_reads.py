@@ -112,17 +112,21 @@ def test_requests_of_common_clients_are_taken(lines: bytes) -> None:
     assert parse_native_read(data.replace(b"small", b"x" * KIB), KIB) is None
 
 
-async def responses(port: int, *pieces: bytes) -> list[bytes]:
-    """Return the sorted lines that a connection sends for these pieces, without those that differ each time."""
+async def responses(port: int, *pieces: bytes, waits: bool = False) -> list[bytes]:
+    """Return the sorted lines that a connection sends for these pieces, without those that differ each time.
+
+    waits: half-close only after the response has begun. A proxy that closes earlier has given its request up.
+    """
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
     for piece in pieces:
         writer.write(piece)
         for _ in range(4):
             # The node runs in this loop, and reads the piece now.
             await asyncio.sleep(0)
-    writer.write_eof()
     async with asyncio.timeout(WAIT_S_MAX):
-        whole = await reader.read()
+        whole = await reader.read(1) if waits else b""
+        writer.write_eof()
+        whole += await reader.read()
     writer.close()
     return sorted(line for line in whole.split(b"\r\n") if not line.startswith((b"Date: ", b"X-Request-Id: ")))
 

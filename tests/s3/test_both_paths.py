@@ -120,7 +120,7 @@ class Node:
     async def send(self, raw):
         """Return the response, without what varies. The length of an S3 error depends on the id of its request."""
         port = self.cluster.http_ports["n1"] if raw.path.startswith("/v1/") else self.port
-        text = _VARYING.sub("", b"\n".join(await responses(port, head_of(raw) + raw.body)).decode())
+        text = _VARYING.sub("", b"\n".join(await responses(port, head_of(raw) + raw.body, waits=True)).decode())
         return re.sub("Content-Length: .*", "", text) if "<RequestId>" in text else text
 
     def lines(self, suffix=""):
