@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
 
+from dynafs.errors import DynafsError
 from dynafs.observe import metrics
 from dynafs.observe.assertions import note_bug
 from dynafs.observe.events import get_logger
@@ -116,10 +117,19 @@ def reporting(task: str) -> Iterator[None]:
         _report_repeatable(task, error)
 
 
+def is_expected_failure(context: dict[str, Any]) -> bool:
+    """Return whether a report of the event loop is only about an ordinary error of work whose waiter has left.
+
+    From Python 3.14 on, `asyncio.shield` reports those, even if somebody else handles them.
+    """
+    is_shielded = str(context.get("message", "")).endswith("in shielded future")
+    return is_shielded and isinstance(context.get("exception"), DynafsError | OSError)
+
+
 def on_loop_failure(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:  # noqa: ARG001
     """Exception handler of the event loop: report exceptions of callbacks and of tasks that are not awaited."""
     error = context.get("exception")
     if error is None:
         log.warning("loop.troubled", reason=str(context.get("message", ""))[:300])
-    else:
+    elif not is_expected_failure(context):
         report_failure("event loop", error)

@@ -6,6 +6,7 @@ import itertools
 import pytest
 import structlog
 
+from dynafs.errors import OutcomeUnknown
 from dynafs.jobs.tasks import BoundedTasks
 from dynafs.observe import metrics
 from dynafs.observe.supervision import RESTART_S_MAX, on_loop_failure, reporting, supervised
@@ -113,3 +114,17 @@ async def test_bugs_that_nobody_awaits_are_reported(events: list[dict]) -> None:
         ("event loop", "ZeroDivisionError: division by zero"),
     ]
     assert not work.is_full
+
+
+async def test_expected_error_of_work_that_nobody_waits_for_raises_no_alarm(events: list[dict]) -> None:
+    """Only Python 3.14 and later report it."""
+    loop = asyncio.get_running_loop()
+    loop.set_exception_handler(on_loop_failure)
+    work = loop.create_future()
+    asyncio.shield(work).cancel()
+    await asyncio.sleep(0)
+    work.set_exception(OutcomeUnknown())
+    await asyncio.sleep(0)
+    loop.set_exception_handler(None)
+    assert isinstance(work.exception(), OutcomeUnknown)
+    assert reports(events) == []

@@ -26,6 +26,7 @@ from dynafs.config.time_limits import TimeLimits
 from dynafs.errors import StoreError
 from dynafs.membership import DiskHistory, Liveness, RingRegister, SelfStatus
 from dynafs.membership.peer_keys import PeerKeys
+from dynafs.observe.supervision import is_expected_failure
 from dynafs.peers.announced_limits import AnnouncedLimits
 from dynafs.ring import Member, Ring, place
 from dynafs.ring.transition import RingState
@@ -230,7 +231,8 @@ class World:
 
     def _on_crash(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:  # noqa: ARG002
         error = context.get("exception")
-        self.crashes.append(f"{context['message']}: {error!r}")
+        if not is_expected_failure(context):
+            self.crashes.append(f"{context['message']}: {error!r}")
 
     def settings(self, name: str) -> Settings:
         """Return the settings of one node."""
