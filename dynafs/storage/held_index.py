@@ -52,6 +52,8 @@ HELD_INDEX = ASIDE_PREFIX + "held"
 _LACKING = re.compile(r".*-lacks-([0-9a-f]+)-([0-9]+)")
 #: Beside a held index: an empty mark that files have returned to it.
 _RETURNED_FILE = "returned"
+#: In the live index: an empty mark that it has rows of another node, which the right logs would not remove.
+_MIXED_FILE = "MIXED"
 
 
 def hold_index(home: Path, confirmed: Position | None) -> None:
@@ -96,6 +98,18 @@ def release_index(home: Path, lacked: Position | None) -> None:
             shutil.rmtree(held)
 
 
+def keep_after_refusal(home: Path, lacked: Position) -> None:
+    """Let the held index wait for its missing files, although the start is refused: RocksDB has changed the live one.
+
+    Only the first such start holds the index as it was, so a restart loop adds no further folders.
+    """
+    with suppress(OSError):
+        if lacked not in _incomplete_indexes(home).values():
+            release_index(home, lacked)
+        (home / "index" / _MIXED_FILE).touch(0o600)
+        sync_directory(home / "index")
+
+
 def hold_returned_files(home: Path) -> None:
     """Link the files that were put back into the live index to the held index that lacks them.
 
@@ -131,7 +145,7 @@ def restore_held_index(home: Path) -> None:
     for aside, lacked in _incomplete_indexes(home).items():
         if not exists(aside / _RETURNED_FILE):
             continue
-        if contains_position(home / "index", lacked):
+        if not exists(home / "index" / _MIXED_FILE) and contains_position(home / "index", lacked):
             # The whole index was put back, so end the wait: rename the folder without its "-lacks-" suffix.
             _keep(aside)
         elif manifest := _complete_manifest(aside / "index", lacked):
