@@ -101,6 +101,35 @@ async def test_logs_that_return_bring_their_objects_back(make_cluster, is_runnin
     assert (cluster.path / "out/demo/later").read_bytes() == LATER["later"]
 
 
+@pytest.mark.parametrize(("lower_by", "starts"), [(0, 3), (1, 1)])
+async def test_logs_return_after_starts_that_were_refused_for_foreign_ones(make_cluster, lower_by, starts):
+    """After a foreign log with a lower number, RocksDB would apply the right one on top."""
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    data, twin = cluster.path / "n1", cluster.path / "twin"
+    await cluster.start()
+    await cluster.stop()
+    # Two copies number their tables and segments alike, so that each can apply the log of the other.
+    origin = data.rename(cluster.path / "origin")
+    for copy in (data, twin):
+        shutil.copytree(origin, copy)
+    for files in (FILES, LATER):
+        await cluster.start()
+        await store(cluster, files)
+        await crash(cluster)
+        swap(data, twin)
+    logs = {log: log.rename(cluster.path / log.name) for log in list(data.glob("index/*.log"))}
+    foreign = data / f"index/{int(max(logs).stem) - lower_by:06}.log"
+    shutil.copy(max(twin.glob("index/*.log")), foreign)
+    for _ in range(starts):
+        with pytest.raises(StoreRefused, match="from another data directory"):
+            await cluster.launch("n1")
+    assert len(list(data.glob("aside-*"))) <= 2
+    for log, away in logs.items():
+        away.rename(log)
+    await cluster.start()
+    await read_back(cluster, FILES)
+
+
 async def test_index_on_another_file_system_does_not_start_without_its_logs(make_cluster):
     cluster = make_cluster(count=1, n=1, r=1, w=1)
     index = cluster.path / "n1/index"

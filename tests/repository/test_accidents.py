@@ -26,7 +26,6 @@ SAMPLE = (
     "index:data:empty:all",
     "machine-index:data:empty:all",
     "two:data:empty:one",
-    "two:data/index/N.log:swapped:one",
     "one:DYNAFS_HTTP_TOKEN:empty",
     "data-three:data:empty:majority",
 )
