@@ -65,7 +65,8 @@ class Nodes:
     async def connect(self, target):
         port = urlsplit(self.address("n1", "GET", target, b"")[0]).port
         reader, writer = await asyncio.open_connection("127.0.0.1", port, ssl=TLS.context)
-        self.stack.callback(writer.transport.abort)
+        # The lambda keeps the writer alive; newer Pythons warn if one is dropped while it is open.
+        self.stack.callback(lambda: writer.transport.abort())  # noqa: PLW0108
         # With TLS, asyncio fails to answer the node's close_notify after a half-close, and would drop the response.
         reader.set_exception = lambda _: reader.feed_eof()
         return reader, writer
