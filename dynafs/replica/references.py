@@ -97,7 +97,7 @@ class ReferenceService:
         self._fence.check(request.ring_version)
         check_key(request.key)
         items = [(chunk_id, request.upload_id, request.key) for chunk_id in checked_ids(request.chunk_ids)]
-        return await self._confirm(items, is_upload=request.is_upload)
+        return await self._confirm(items, is_upload=request.is_upload, is_hint=request.is_hint)
 
     async def confirm_uploads(self, body: bytes) -> Answer[ChunkStates]:
         """Confirm the references of many committed writes, and return each chunk's state.
@@ -117,7 +117,9 @@ class ReferenceService:
             await loading
         return await self._confirm(items, is_upload=False)
 
-    async def _confirm(self, items: Sequence[tuple[bytes, bytes, bytes]], *, is_upload: bool) -> Answer[ChunkStates]:
+    async def _confirm(
+        self, items: Sequence[tuple[bytes, bytes, bytes]], *, is_upload: bool, is_hint: bool = False
+    ) -> Answer[ChunkStates]:
         """Durably confirm the references to the chunks that are present, and return each chunk's state.
 
         If a chunk is not present, the reply also says whether the disk is too full for a background job to send it.
@@ -125,13 +127,15 @@ class ReferenceService:
         items: (chunk id, write id, key) of each reference.
         is_upload: the write may yet commit, so every reference is renewed. Otherwise this is a repair, which skips
             references that are released or recently confirmed.
+        is_hint: the repair is a hinted handoff.
         """
+        is_listed = self._stays_listed if is_hint else self._is_routine
         states = [self._store.chunk_state(chunk_id) for chunk_id, _, _ in items]
         # A repair must not undo a release that overtook it: the space would stay taken until the reference is old.
         confirm = partial(self._store.confirm_reference, keeps_release=not is_upload)
         renewals = {
             number: self._fence.track(
-                confirm(chunk_id, upload_id, key, is_listed=not is_upload and self._is_routine(chunk_id, upload_id))
+                confirm(chunk_id, upload_id, key, is_listed=not is_upload and is_listed(chunk_id, upload_id))
             )
             for number, (chunk_id, upload_id, key) in enumerate(items)
             if states[number] == "present" and (is_upload or self._needs_renewal(chunk_id, upload_id))
@@ -165,6 +169,11 @@ class ReferenceService:
         """
         reference = self._store.reference(chunk_id, upload_id)
         return reference is not None and is_within(reference, self._clock.wall_ms(), self._routine_ms)
+
+    def _stays_listed(self, chunk_id: bytes, upload_id: bytes) -> bool:
+        """Like `_is_routine`, for a hint. That shows no version: a failed upload leaves hints too."""
+        reference = self._store.reference(chunk_id, upload_id)
+        return reference is not None and reference.was_listed and self._is_routine(chunk_id, upload_id)
 
     async def release(self, request: ReleaseReferences) -> Answer[Stored]:
         """Mark one write's references as released, so that garbage collection checks them soon."""

@@ -340,7 +340,8 @@ class Handoff:
                 # Only the chunk's id can tell which of the two fragments is wrong, so encode it anew from the chunk.
                 chunk = await self._transfers.chunks.stripes.decode(piece_id, [])
                 return encode(*chunk)[slot_of(piece_id)]
-            answer = await self._cluster.call(hint.target, ConfirmReferences(piece_id, hint.upload_id, hint.key))
+            request = ConfirmReferences(piece_id, hint.upload_id, hint.key, is_hint=True)
+            answer = await self._cluster.call(hint.target, request)
             if answer.message.states == ["present"]:
                 return None
         return await self._transfers.good_copy(piece_id)

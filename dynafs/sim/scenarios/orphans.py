@@ -1,7 +1,9 @@
 """The backstop of garbage collection: chunks outlast missing records, and ordinary leftovers still go."""
 
 import asyncio
+from functools import partial
 
+from dynafs.services import Services
 from dynafs.sim.client import Target
 from dynafs.sim.environment.medium import PlatterIndex
 from dynafs.sim.environment.options import WorldOptions
@@ -18,6 +20,8 @@ from dynafs.sim.scenarios.stage import (
     stop_jobs,
     until,
 )
+from dynafs.wire.messages.chunks import StoreChunk
+from dynafs.wire.segments import chunk_id_of
 
 #: Virtual seconds until a reference without a version has grown old and expired.
 FOUND_S = 1.5 * HEALING.reference_age_s + 2 * FREED_S
@@ -118,3 +122,25 @@ async def all_deletes_are_missed(stage: Stage) -> None:
     resume_jobs(stage)
     await asyncio.sleep(FOUND_S)
     expect(chunk_count(stage) == 0, f"{chunk_count(stage)} chunks are left of deleted files")
+
+
+@scenario()
+async def hint_outlives_a_failed_upload(stage: Stage) -> None:
+    """An upload is never committed. Much later, its hint reaches an owner that has the chunk already."""
+    body = stage.history.new_body("never committed", MIDDLE)
+    chunk_id = chunk_id_of(body)
+    upload_id = bytes(range(16))
+    key = Target("demo", "failed").file.key
+    stop_jobs(stage, "handoff")
+    for node, hint_for in (("n1", "n2"), ("n2", ""), ("n3", "")):
+        request = StoreChunk(chunk_id, upload_id, key, hint_for)
+        await stage.client.ask("n1", partial(_send, node, request, body))
+    await asyncio.sleep(HEALING.reference_age_s / 3)
+    resume_jobs(stage)
+    stage.world.nodes["n1"].services.jobs["handoff"].run_now()
+    await asyncio.sleep(FOUND_S)
+    expect(not _is_alarmed(stage), "the remains of a failed upload are taken for a vanished object")
+
+
+async def _send(node: str, request: StoreChunk, body: bytes, services: Services) -> None:
+    await services.cluster.call(node, request, body)

@@ -14,7 +14,7 @@ class ConfirmReferences(Question[ChunkStates], frozen=True):
     """This upload of this file uses these chunks (concatenated, at most 1024); the reply has the state of each.
 
     is_upload: the upload is about to be committed, so an earlier confirmation does not suffice. ring_version: as in
-    ReadRecord.
+    ReadRecord. is_hint: the sender has seen no version, so the upload may have failed; nodes up to 0.8.0 ignore it.
     """
 
     chunk_ids: bytes
@@ -22,6 +22,7 @@ class ConfirmReferences(Question[ChunkStates], frozen=True):
     key: bytes
     is_upload: bool = False
     ring_version: int = 0
+    is_hint: bool = False
 
 
 class ConfirmUploads(Question[ChunkStates], frozen=True):

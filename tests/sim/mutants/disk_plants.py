@@ -3,6 +3,7 @@
 from dynafs.background.hinted_handoff.job import Handoff
 from dynafs.background.rebalance import partition_pull
 from dynafs.coordinator.history.head_goal import HeadGoal
+from dynafs.replica.references import ReferenceService
 from dynafs.storage.duplicates import DuplicateChecks
 from dynafs.storage.record_table import RecordTable
 from dynafs.wire.messages.references import ConfirmReferences
@@ -33,7 +34,13 @@ async def _list_unsynced_rows(self, bucket, prefixes):
     """List what the index shows, durable or not."""
 
 
+def _hint_shows_version(self, chunk_id, upload_id):
+    """Take a hinted handoff for proof that its upload was committed."""
+    return self._is_routine(chunk_id, upload_id)
+
+
 DISK_PLANTS = {
+    "hint-counts-as-version": [(ReferenceService, "_stays_listed", _hint_shows_version)],
     "unsynced-rows-listed": [(RecordTable, "_wait_durable", _list_unsynced_rows)],
     "duplicate-not-compared": [(DuplicateChecks, "_is_intact", _trust_the_stored_copy)],
     "stray-dropped-for-damage": [(Handoff, "_lacking_body", _trust_the_index_of_the_owner)],
