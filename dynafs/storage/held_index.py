@@ -15,7 +15,8 @@ directory, and forgets the logs:
 
 The folder's name shows its state:
 
-- `aside-held` is temporary, and is deleted once the index has opened with all confirmed writes.
+- `aside-held` is temporary, and is deleted once the index has opened with all confirmed writes. If a start is refused
+  or killed before that, the next one decides whether the folder must wait.
 - `aside-TIME-ID-lacks-RUN-COMMITS` is waiting for missing files. A file `returned` in it says that some have come, so
   the next start checks whether it is complete.
 - `aside-TIME-ID` waits for nothing, and is only kept for the operator.
@@ -27,7 +28,6 @@ directory that contains `index/`.
 import mmap
 import os
 import re
-import secrets
 import shutil
 import time
 from contextlib import closing, suppress
@@ -39,7 +39,7 @@ from dynafs.observe.events import get_logger
 from dynafs.ports.progress import Position
 from dynafs.storage.directory import ASIDE_PREFIX, sync_directory, write_durably
 from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, current_naming, data_files, manifests
-from dynafs.storage.index.read_only_index import ReadOnlyIndex
+from dynafs.storage.index.read_only_index import ReadOnlyIndex, confirmed_position
 from dynafs.storage.index_asides import bring_back, contains_position
 from dynafs.storage.listing import files_in
 from dynafs.storage.position_file import UNREACHABLE_COMMITS
@@ -52,8 +52,10 @@ HELD_INDEX = ASIDE_PREFIX + "held"
 _LACKING = re.compile(r".*-lacks-([0-9a-f]+)-([0-9]+)")
 #: Beside a held index: an empty mark that files have returned to it.
 _RETURNED_FILE = "returned"
-#: In the live index: an empty mark that it has rows of another node, which the right logs would not remove.
-_MIXED_FILE = "MIXED"
+#: In the live index: an empty mark from `hold_index` until `release_index`. If a start ends between them, RocksDB may
+#: have applied logs that nothing has accepted, such as another node's. The right logs would not remove their rows.
+#: The confirmed run follows, so that the mark is void once an earlier release, which ignores it, has used the index.
+_OPENING_PREFIX = "OPENING-"
 
 
 def hold_index(home: Path, confirmed: Position | None) -> None:
@@ -71,6 +73,10 @@ def hold_index(home: Path, confirmed: Position | None) -> None:
                 f"({error.strerror}); put them back. If they are lost, save the objects with `dynafs storage export`, "
                 f"and empty {index}"
             ) from error
+    with suppress(OSError):
+        if confirmed and manifests(index):
+            # RocksDB syncs the directory before it deletes a log.
+            _opening_mark(home, confirmed).touch(0o600)
 
 
 def _link_files(index: Path, held: Path) -> None:
@@ -93,21 +99,12 @@ def release_index(home: Path, lacked: Position | None) -> None:
     held = home / HELD_INDEX
     with suppress(OSError):
         if lacked is not None and files_in(held / "index"):
-            _keep(held, f"-lacks-{lacked.run}-{lacked.commits}")
+            _keep(held, lacked)
         else:
             shutil.rmtree(held)
-
-
-def keep_after_refusal(home: Path, lacked: Position) -> None:
-    """Let the held index wait for its missing files, although the start is refused: RocksDB has changed the live one.
-
-    Only the first such start holds the index as it was, so a restart loop adds no further folders.
-    """
     with suppress(OSError):
-        if lacked not in _incomplete_indexes(home).values():
-            release_index(home, lacked)
-        (home / "index" / _MIXED_FILE).touch(0o600)
-        sync_directory(home / "index")
+        for mark in files_in(home / "index", _OPENING_PREFIX):
+            mark.unlink()
 
 
 def hold_returned_files(home: Path) -> None:
@@ -135,20 +132,29 @@ def hold_returned_files(home: Path) -> None:
                 sync_directory(aside)
 
 
-def restore_held_index(home: Path) -> None:
+def restore_held_index(home: Path, data: Path) -> None:
     """Go back to a held index whose missing files have returned. The live one must be closed. Raises OSError.
 
     The live index is set aside, not deleted. The held index's folder is deleted once the index has moved out of it,
     which requires that it would open with the position that it lacked.
+
+    data: the data directory, which has the confirmed position.
     """
+    confirmed = confirmed_position(data, home / "index")
+    is_start_unfinished = confirmed is not None and exists(_opening_mark(home, confirmed))
+    if confirmed and is_start_unfinished:
+        # The check needs a temporary directory, which a full disk must not make a condition of the start.
+        with suppress(OSError):
+            _keep_from_unfinished_start(home, confirmed)
     hold_returned_files(home)
     for aside, lacked in _incomplete_indexes(home).items():
         if not exists(aside / _RETURNED_FILE):
             continue
-        if not exists(home / "index" / _MIXED_FILE) and contains_position(home / "index", lacked):
+        if not is_start_unfinished and contains_position(home / "index", lacked):
             # The whole index was put back, so end the wait: rename the folder without its "-lacks-" suffix.
             _keep(aside)
         elif manifest := _complete_manifest(aside / "index", lacked):
+            _end_other_waits(aside, lacked)
             write_durably(aside / "index" / CURRENT_FILE, current_naming(manifest))
             bring_back(aside)
             shutil.rmtree(aside)
@@ -158,12 +164,39 @@ def restore_held_index(home: Path) -> None:
             (aside / _RETURNED_FILE).unlink()
 
 
-def _keep(folder: Path, suffix: str = "") -> None:
+def _end_other_waits(chosen: Path, lacked: Position) -> None:
+    """Keep the other indexes that wait for a position from displacing the chosen one at a later start."""
+    for aside, position in _incomplete_indexes(chosen.parent).items():
+        if aside != chosen and position == lacked:
+            _keep(aside)
+
+
+def _opening_mark(home: Path, confirmed: Position) -> Path:
+    return home / "index" / (_OPENING_PREFIX + confirmed.run)
+
+
+def _keep_from_unfinished_start(home: Path, confirmed: Position) -> None:
+    """Let the index that the last start held wait for its missing files, if RocksDB has changed the live one."""
+    held = home / HELD_INDEX / "index"
+    # Only the first start of a restart loop has held the index as it was.
+    if not manifests(held) or confirmed in _incomplete_indexes(home).values():
+        return
+    # RocksDB writes a new manifest whenever it opens an index.
+    manifest = current_manifest(home / "index")
+    was_opened = manifest is not None and not exists(held / manifest.name)
+    if was_opened and not contains_position(held, confirmed):
+        _keep(held.parent, confirmed)
+
+
+def _keep(folder: Path, lacked: Position | None = None) -> None:
     """Give the folder of a held index a permanent, unique name, so that no later start deletes it.
 
-    suffix: "-lacks-RUN-COMMITS" if it is to wait for missing files. Any suffix of its old name is dropped.
+    lacked: the position for whose files it is to wait. Without one, it waits for nothing.
     """
-    aside = folder.rename(folder.with_name(f"{ASIDE_PREFIX}{int(time.time())}-{secrets.token_hex(4)}{suffix}"))
+    suffix = "" if lacked is None else f"-lacks-{lacked.run}-{lacked.commits}"
+    # One start may keep two folders within a second, and their names must sort by age.
+    seconds, nanoseconds = divmod(time.time_ns(), 10**9)
+    aside = folder.rename(folder.with_name(f"{ASIDE_PREFIX}{seconds}-{nanoseconds:08x}{suffix}"))
     sync_directory(aside.parent)
     log.warning("store.set_aside", path=str(aside))
 

@@ -246,7 +246,7 @@ def _open_unchecked(settings: Settings, new_generation: str) -> DataDirectory:
         (home / MOVING_FILE).unlink()
     try:
         # If an earlier start found index files missing, and they were put back, return to that index.
-        restore_held_index(home)
+        restore_held_index(home, data)
     except BaseException:
         directory.close()
         raise

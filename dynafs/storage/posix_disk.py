@@ -22,7 +22,6 @@ from dynafs.config import StorageSettings
 from dynafs.config.file_systems import mount_of
 from dynafs.config.obstacles import Obstacle
 from dynafs.errors import StoreFailed, StoreRefused
-from dynafs.ports.progress import Position
 from dynafs.storage.access import obstacle_in
 from dynafs.storage.activity import DiskActivity
 from dynafs.storage.ballast import Ballast
@@ -31,9 +30,8 @@ from dynafs.storage.direct_io import ALIGNMENT_BYTES, DirectWriter, first_bytes
 from dynafs.storage.directory import BALLAST_FILE, DataDirectory, sync_directory
 from dynafs.storage.disk import segment_name
 from dynafs.storage.foreign_parts import foreign_segment, name_index
-from dynafs.storage.held_index import hold_index, hold_returned_files, keep_after_refusal
+from dynafs.storage.held_index import hold_index, hold_returned_files
 from dynafs.storage.index.rocks_index import RocksIndex
-from dynafs.storage.index_asides import contains_position
 from dynafs.storage.listing import files_in
 from dynafs.storage.open_files import open_segments_max
 from dynafs.storage.page_cache import has_page, open_without_atime, read_through, start_reading, start_writeback
@@ -326,22 +324,19 @@ class PosixDisk:
         self.segments = PosixSegments(
             self._path / directory.segments_path.name, is_direct=settings.durability == "fsync"
         )
-        self._refuse_foreign_segments(position.noted)
+        self._refuse_foreign_segments()
         self.root = PosixRoot(directory, position, self.index.checkpoint)
         self._loop = asyncio.get_running_loop()
         self._readers = ThreadPoolExecutor(READER_THREADS, "store-read", _adopt_context, (copy_context(),))
         self.activity = DiskActivity(time.monotonic)
 
-    def _refuse_foreign_segments(self, confirmed: Position | None) -> None:
+    def _refuse_foreign_segments(self) -> None:
         """Close the index and raise StoreRefused if it and the segments are from different data directories."""
         number = foreign_segment(self.index, self.segments)
         if number is None:
             return
         self.index.close()
         self._ballast.close()
-        # Only the logs may be foreign. RocksDB has then just applied them to this node's tables.
-        if confirmed and not contains_position(self._directory.index_path, confirmed):
-            keep_after_refusal(self._directory.index_home, confirmed)
         raise StoreRefused(
             f"{self._directory.segments_path / segment_name(number)} has other chunks than "
             f"{self._directory.index_path} lists, so one of them is from another data directory; put the right one "

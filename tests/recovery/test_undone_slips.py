@@ -8,7 +8,10 @@ import tempfile
 
 import pytest
 
-from dynafs.errors import StoreRefused
+from dynafs.errors import StoreError, StoreRefused
+from dynafs.storage.held_index import hold_index, restore_held_index
+from dynafs.storage.index.read_only_index import confirmed_position
+from dynafs.storage.index.rocks_index import RocksIndex
 from tests.cli.in_process import dynafs
 from tests.support.stored_files import read_back, store
 from tests.support.waiting import until
@@ -101,8 +104,88 @@ async def test_logs_that_return_bring_their_objects_back(make_cluster, is_runnin
     assert (cluster.path / "out/demo/later").read_bytes() == LATER["later"]
 
 
-@pytest.mark.parametrize(("lower_by", "starts"), [(0, 3), (1, 1)])
-async def test_logs_return_after_starts_that_were_refused_for_foreign_ones(make_cluster, lower_by, starts):
+def start_until_killed(data):
+    """Take the steps of a start that is killed as soon as RocksDB has opened the index."""
+    hold_index(data, confirmed_position(data, data / "index"))
+    RocksIndex(data / "index", 8 << 20, 8 << 20).close()
+
+
+@pytest.mark.parametrize("missing", [None, "*.sst", "MANIFEST-*"])
+async def test_unfinished_start_sets_no_complete_index_aside(make_cluster, missing):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    data = cluster.path / "n1"
+    await cluster.start()
+    await cluster.stop()
+    await cluster.start()
+    await store(cluster, FILES)
+    await crash(cluster)
+    if missing:
+        file = max(data.glob(f"index/{missing}"))
+        away = file.rename(cluster.path / file.name)
+        with pytest.raises(StoreError):
+            await cluster.launch("n1")
+        away.rename(file)
+    else:
+        start_until_killed(data)
+    await cluster.start()
+    await read_back(cluster, FILES)
+    assert not list(data.glob("aside-*"))
+
+
+async def test_unfinished_start_is_outdated_once_the_node_has_run(make_cluster):
+    """An earlier release, started after a failed upgrade, ignores what that start has left."""
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    data = cluster.path / "n1"
+    await cluster.start()
+    await cluster.stop()
+    start_until_killed(data)
+    left = {path: path.rename(cluster.path / path.name) for path in [data / "aside-held", *data.glob("index/OPENING*")]}
+    for files in (FILES, LATER):
+        await cluster.start()
+        await store(cluster, files)
+        await crash(cluster)
+    for path, away in left.items():
+        away.rename(path)
+    await cluster.start()
+    await read_back(cluster, FILES | LATER)
+
+
+async def test_start_after_an_unfinished_one_needs_no_temporary_directory(make_cluster, monkeypatch):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    await store(cluster, FILES)
+    await cluster.stop()
+    start_until_killed(cluster.path / "n1")
+    monkeypatch.setattr(tempfile, "tempdir", str(cluster.path / "missing"))
+    await cluster.start()
+    await read_back(cluster, FILES)
+
+
+async def test_earliest_held_index_returns_and_ends_the_wait_of_later_ones(make_cluster):
+    """RocksDB had already changed the later ones, so none of them may displace it at another start."""
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    data = cluster.path / "n1"
+    await cluster.start()
+    await store(cluster, FILES)
+    await crash(cluster)
+    logs = {log: log.rename(cluster.path / log.name) for log in list(data.glob("index/*.log"))}
+    [manifest] = data.glob("index/MANIFEST-*")
+    start_until_killed(data)
+    await cluster.start()
+    await cluster.stop()
+    assert len(list(data.glob("aside-*-lacks-*"))) == 2
+    for log, away in logs.items():
+        away.rename(log)
+    restore_held_index(data, data)
+    assert manifest.exists()
+    assert not list(data.glob("aside-*-lacks-*"))
+    await cluster.start()
+    await read_back(cluster, FILES)
+
+
+@pytest.mark.parametrize("lower_by", [0, 1])
+@pytest.mark.parametrize(("is_killed", "starts"), [(False, 1), (True, 0), (True, 3)])
+async def test_logs_return_after_starts_with_foreign_ones(make_cluster, lower_by, is_killed, starts):
     """After a foreign log with a lower number, RocksDB would apply the right one on top."""
     cluster = make_cluster(count=1, n=1, r=1, w=1)
     data, twin = cluster.path / "n1", cluster.path / "twin"
@@ -120,6 +203,8 @@ async def test_logs_return_after_starts_that_were_refused_for_foreign_ones(make_
     logs = {log: log.rename(cluster.path / log.name) for log in list(data.glob("index/*.log"))}
     foreign = data / f"index/{int(max(logs).stem) - lower_by:06}.log"
     shutil.copy(max(twin.glob("index/*.log")), foreign)
+    if is_killed:
+        start_until_killed(data)
     for _ in range(starts):
         with pytest.raises(StoreRefused, match="from another data directory"):
             await cluster.launch("n1")
