@@ -104,6 +104,7 @@ class Scrubber:
         with closing(DiskOrder(job, self._store)) as order:
             cursor = await self._list_chunks(job, order, cursor)
             # `order.size_bytes` covers all chunks that were due, including any that `_list_chunks` has just verified.
+            job.progress.begin("chunks", order.size_bytes - self._done_bytes)
             read_in_earlier_runs_bytes = max(self._total_bytes - order.size_bytes, 0)
             self._done_bytes += read_in_earlier_runs_bytes
             await self._check_listed(job, order, cursor, open_ends, cursor_limit)
@@ -132,7 +133,6 @@ class Scrubber:
         cursor, cursor_limit: only positions between these two are saved.
         open_ends: saved with each position; see `Cursor`.
         """
-        job.progress.begin("chunks", order.size_bytes)
         while page := await order.take(PAGE_CHUNKS):
             for batch in _batches(job, page):
                 await self._check_batch(job, batch)

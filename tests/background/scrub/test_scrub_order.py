@@ -93,6 +93,20 @@ async def test_disk_without_room_for_the_list_is_scrubbed(posix_box):
         assert sorted(await scrub(store)) == sorted(ids)
 
 
+async def test_progress_is_complete_without_room_for_the_list(posix_box, monkeypatch):
+    store = posix_box.open()
+    await write_segment(store, 26)
+    monkeypatch.setattr(Watermarks, "check_reserve", refuse)
+    job, shown = new_job(store), []
+    # A pass ends by planning its rest.
+    monkeypatch.setattr(job, "rest", lambda _: shown.append(job.status.progress))
+    job.start()
+    job.run_now()
+    await until(lambda: job.status.runs)
+    await job.close()
+    assert shown == [1.0]
+
+
 async def test_pass_without_room_for_the_list_resumes(posix_box, monkeypatch):
     store = posix_box.open()
     _, ids = await write_segment(store, 24)
