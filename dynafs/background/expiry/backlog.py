@@ -30,17 +30,13 @@ class Tally:
     failed: int = 0
     deleting_s: float = 0.0
 
-    def is_worse_than(self, before: "Tally") -> bool:
-        """Return whether this run shows a larger backlog than the run before."""
-        fails_more = before.failed > 0 and self.failed > before.failed
-        has_grown_during_long_run = before.deleting_s > LONG_S and self.due > before.due
-        return fails_more or has_grown_during_long_run
-
     def growth_since(self, before: "Tally") -> str:
-        """Return the count that has made this run worse, in words."""
-        if self.due > before.due:
+        """Return in words how this run shows a larger backlog than the run before, empty if it does not."""
+        if before.deleting_s > LONG_S and self.due > before.due:
             return f"a run has found {self.due} items to delete, the one before {before.due}"
-        return f"a run has failed to delete {self.failed} items, the one before {before.failed}"
+        if 0 < before.failed < self.failed:
+            return f"a run has failed to delete {self.failed} items, the one before {before.failed}"
+        return ""
 
 
 class Backlog:
@@ -65,8 +61,8 @@ class Backlog:
     def problems(self) -> list[Problem]:
         """Return a warning if the backlog grows."""
         for run, before in ((self.run, self._last), (self._last, self._before_last)):
-            if run.is_worse_than(before):
-                return [self._problem(run, run.growth_since(before))]
+            if growth := run.growth_since(before):
+                return [self._problem(run, growth)]
         if self.run.deleting_s > TOO_LONG_S:
             hours = counted(int(self.run.deleting_s // 3600), "hour")
             return [self._problem(self.run, f"it has been deleting for {hours}")]

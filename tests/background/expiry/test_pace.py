@@ -287,9 +287,10 @@ def test_run_resumes_after_a_restart(name, bucket):
     on_one_node(test)()
 
 
-def test_warning_about_failed_deletes_counts_those():
+@pytest.mark.parametrize("due_later", [10, 1001])
+def test_warning_about_failed_deletes_counts_those(due_later):
     backlog = Backlog("lifecycle", "n1", bool)
-    for due, failed in ((1000, 2), (10, 5)):
+    for due, failed in ((1000, 2), (due_later, 5)):
         backlog.run = Tally(due, failed)
         backlog.end_run()
     [problem] = backlog.problems()
