@@ -2,7 +2,7 @@
 
 import asyncio
 import math
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from functools import partial
 
 from dynafs.api.operating.jobs import JobStatus
@@ -154,6 +154,14 @@ class Job(Steps):
     def jittered(self, pause_s: float) -> float:
         """Return a random pause of 0.5 to 1.5 times this one, so that nodes do not run their jobs in step."""
         return pause_s * jitter(self._clock)
+
+    async def gather(self, steps: Iterable[Awaitable[None]]) -> None:
+        """Run steps together, so that one sync serves all of them, and note those that fail."""
+        for outcome in await asyncio.gather(*steps, return_exceptions=True):
+            if isinstance(outcome, DynafsError):
+                self.note(outcome)
+            elif outcome is not None:
+                raise outcome
 
     def note(self, error: DynafsError) -> None:
         """Record an error that does not end the run."""

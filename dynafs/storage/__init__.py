@@ -24,7 +24,7 @@ Map:
 - The store and its disk: `store`, `commit_lane`, `disk`, `posix_disk`, `posix_root`, `activity`.
 - The data directory: `directory`, `index_home`, `access`, `mounts`, `other_stores`, `first_start`.
 - Records: `record_table`, `records`, `index`, `recent_rows`, `row_loader`, `dead_records`.
-- Writing chunks: `chunk_table`, `chunk_batch`, `duplicates`, `segments`, `segment_writer`, `direct_io`.
+- Writing chunks: `chunk_table`, `chunk_writes`, `chunk_batch`, `duplicates`, `segments`, `segment_writer`, `direct_io`.
 - Reading chunks: `chunk_reader`, `chunk_checksums`, `cached_read`, `prefetch`, `page_cache`.
 - Space: `watermarks`, `ballast`, `deleted_chunks`, `segment_table`, `segment_ledger`, `segment_rewrite`,
   `segment_samples`.

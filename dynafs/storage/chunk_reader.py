@@ -20,7 +20,6 @@ from dynafs.errors import ChunkCorrupt, ChunkMissing, StoreError
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.ports.rows import CachedRange, ColdRange
-from dynafs.storage.chunk_batch import ChunkWrite, Move, MoveChunks, Quarantine
 from dynafs.storage.chunk_checksums import (
     BlockSums,
     ChunkChecksums,
@@ -29,6 +28,7 @@ from dynafs.storage.chunk_checksums import (
     sums_to_keep,
     sums_to_store,
 )
+from dynafs.storage.chunk_writes import ChunkWrite, Move, MoveChunks, Quarantine
 from dynafs.storage.disk import ChunkPlace, Disk, NotCached
 from dynafs.storage.prefetch import ChunkLoader
 from dynafs.storage.segments import SegmentFiles

@@ -14,16 +14,16 @@ from itertools import islice
 from dynafs.errors import DynafsError, StoreError, StoreFailed, StoreFull
 from dynafs.ports import Body, Hint, QueueEntry, Reference, StoredChunk
 from dynafs.ports.rows import ChunkSizes
-from dynafs.storage.chunk_batch import (
+from dynafs.storage.chunk_batch import ChunkBatch, PendingAppend
+from dynafs.storage.chunk_reader import ChunkReader
+from dynafs.storage.chunk_writes import (
     Chore,
-    ChunkBatch,
     ChunkWrite,
     Confirm,
     DropReference,
     EditQueue,
     FreeSegment,
     MoveChunks,
-    PendingAppend,
     PutChunk,
     Quarantine,
     Recount,
@@ -31,7 +31,6 @@ from dynafs.storage.chunk_batch import (
     RemoveSegment,
     TruncateSegment,
 )
-from dynafs.storage.chunk_reader import ChunkReader
 from dynafs.storage.commit_lane import CommitLane
 from dynafs.storage.deleted_chunks import DeletedChunks
 from dynafs.storage.disk import ChunkPlace, Disk

@@ -20,7 +20,7 @@ from functools import partial
 
 from dynafs.config.obstacles import obstacle_of
 from dynafs.errors import ChunkCorrupt, ChunkMismatch, StoreFailed
-from dynafs.storage.chunk_batch import ChunkWrite, CloseSegment, PutChunk
+from dynafs.storage.chunk_writes import ChunkWrite, CloseSegment, PutChunk
 from dynafs.storage.commit_lane import resolve
 from dynafs.storage.disk import ChunkPlace, Disk
 from dynafs.storage.os_errors import translate

@@ -8,8 +8,8 @@ from contextlib import closing
 
 from dynafs.errors import StoreError
 from dynafs.ports import LiveChunks, StoredChunk
-from dynafs.storage.chunk_batch import Move
 from dynafs.storage.chunk_checksums import sums_to_store
+from dynafs.storage.chunk_writes import Move
 from dynafs.storage.disk import ChunkPlace, Index, SegmentMedium
 from dynafs.storage.index.scans import stored_chunk
 from dynafs.storage.os_errors import translate

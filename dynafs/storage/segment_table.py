@@ -18,9 +18,9 @@ from typing import TypeVar
 
 from dynafs.errors import ChunkCorrupt, StoreError, StoreFailed
 from dynafs.ports import LiveChunks, SegmentUsage, StoredChunk
-from dynafs.storage.chunk_batch import (
+from dynafs.storage.chunk_batch import ChunkBatch
+from dynafs.storage.chunk_writes import (
     Chore,
-    ChunkBatch,
     ChunkWrite,
     CloseSegment,
     FreeSegment,

@@ -4,7 +4,7 @@ A *reference* is stored beside a chunk, and names an upload that uses it. Each n
 chunks in three steps:
 
 1. A delete or overwrite *releases* the references, which puts them into a queue in the index, in the same batch.
-2. The collector checks twice, a grace period apart, that no version of the upload is left (`grace`).
+2. The collector checks twice, a `grace` period apart, that no version of the upload is left (`reference_checks`).
 3. A *scan* of the records of all members proves that no other version lists the chunk (`manifest_scan`). Collectors
    scan at the same time, so that each member reads its records once (`scan_schedule`, `shared_pass`, `use_reader`).
 

@@ -18,8 +18,8 @@ A run reads only a queue on disk, so the work follows what was deleted. A refere
 
 1. It is queued by a release, or by the sweep (`reference_sweep`) if nothing has confirmed it for `reference_age_s`.
    The periodic walk over all records confirms the references of living versions.
-2. A *check* asks all owners and fallbacks of the file's record whether a version of this upload exists. While one of
-   them does not answer, the reference stays. If none has a version, the time is noted in the queue entry.
+2. A *check* asks all owners and fallbacks of the file's record whether a version of this upload exists
+   (`reference_checks`). If none has one, the time is noted in the queue entry.
 3. After a *grace* of `collection_grace_s`, a second such check lets the reference *expire*, unless it was confirmed
    meanwhile. An unreleased reference may belong to an upload in flight, so its grace also outlasts any upload's lease
    (`contents.lease`). The upload of an expired reference can thus no longer commit.
@@ -40,8 +40,7 @@ overwrite would remove chunks that a stale owner may still return.
 Tested in the simulator: after every run exactly the chunks of living versions are left, with clocks that jump.
 """
 
-import asyncio
-from collections.abc import AsyncIterator, Awaitable, Iterable, Sequence
+from collections.abc import AsyncIterator, Sequence
 
 from dynafs.background.garbage_collection.backstop import Backstop
 from dynafs.background.garbage_collection.candidates import Candidates
@@ -49,15 +48,15 @@ from dynafs.background.garbage_collection.deleted_backlog import DeletedBacklog
 from dynafs.background.garbage_collection.grace import Clearance, Grace
 from dynafs.background.garbage_collection.hidden_versions import HiddenVersions
 from dynafs.background.garbage_collection.manifest_scan import ManifestScan
+from dynafs.background.garbage_collection.reference_checks import ReferenceChecks
 from dynafs.background.garbage_collection.reference_sweep import ReferenceSweep
 from dynafs.background.garbage_collection.scan_schedule import ScanSchedule
 from dynafs.background.garbage_collection.use_reader import UseReader
 from dynafs.background.hinted_handoff.job import Handoff
 from dynafs.background.repair.job_runs import run_to_end
 from dynafs.background.repair.rescue import RescueGuard
-from dynafs.background.repair.upload_lookup import Found, UploadLookup
 from dynafs.config import HealingSettings
-from dynafs.errors import DynafsError, PeerUnreachable
+from dynafs.errors import DynafsError
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
@@ -65,7 +64,6 @@ from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock, QueueEntry, Reference, Store
 from dynafs.replica.references import is_within
-from dynafs.ring import file_hash
 
 log = get_logger()
 
@@ -94,7 +92,6 @@ class GarbageCollector:
         hidden: HiddenVersions,
         disk: DiskHistory,
     ) -> None:
-        self._hidden = hidden
         self._cluster = cluster
         self._store = store
         self._handoff = handoff
@@ -109,10 +106,10 @@ class GarbageCollector:
         self.job = jobs.add("collection", self._run, interval_s, within_s=within_s, frees_space=True)
         # The first run sweeps. It starts as promptly as one after a release, so that the graces end for the same scan.
         self.job.run_soon(self._limits.collect_soon_s)
-        self._uploads = UploadLookup(cluster, self.job)
         self._scan = ManifestScan(cluster, store, reader, self.job)
         self._sweep = ReferenceSweep(cluster, store, clock, self.job, settings.reference_age_s)
         self.grace = Grace(store, clock, cluster.limits)
+        self._checks = ReferenceChecks(cluster, store, handoff, hidden, clock, self.grace, self.job)
         self.backstop = Backstop(cluster, store, disk, clock, self.grace, settings.reference_age_s)
         self.backlog = DeletedBacklog(cluster, store, self.grace, self.job, interval_s)
         #: whether a reclaim waits in `run_at_once`
@@ -176,8 +173,8 @@ class GarbageCollector:
         async for page in self._queue(b""):
             due = await self._triage(page)
             if not needs_scan_turn and not has_scan_turn:
-                needs_scan_turn = self._awaits_second_check(due)
-            expired = await self._check(due, may_expire=may_expire)
+                needs_scan_turn = self._checks.awaits_second_check(due)
+            expired = await self._checks.check(due, may_expire=may_expire)
             assert all(due[reference] is not None for reference in expired), (
                 "a reference would expire at its first check"
             )
@@ -199,11 +196,6 @@ class GarbageCollector:
             self._jobs.run_soon("compaction", self._limits.collect_soon_s)
         if end:  # the queue was not empty
             job.run_soon(self._limits.grace_s)
-
-    def _awaits_second_check(self, due: dict[Reference, float | None]) -> bool:
-        """Return whether the grace is over for a reference that could be checked now."""
-        answerable = self._answerable(due)
-        return any(self.grace.is_over(reference, first_check_s) for reference, first_check_s in answerable.items())
 
     async def _drop_or_nominate(self, expired: Sequence[Reference], candidates: Candidates) -> None:
         """Remove the expired references that need no scan, and add the others to the candidates.
@@ -247,97 +239,11 @@ class GarbageCollector:
                 # Storing an entry without a note removes it from the queue.
                 done.append(entry._replace(note=None))
         if done:
-            await self._gather([self._store.update_queue(done)])
+            await self.job.gather([self._store.update_queue(done)])
         if misplaced:
-            await self._gather([self._handoff.strays.count(reference.chunk_id for reference in misplaced)])
-            await self._hint_misplaced(misplaced)
+            await self.job.gather([self._handoff.strays.count(reference.chunk_id for reference in misplaced)])
+            await self._checks.hint_misplaced(misplaced)
         return due
-
-    async def _check(self, due: dict[Reference, float | None], *, may_expire: bool) -> list[Reference]:
-        """Ask all nodes that may hold their records about these references; return those found unused twice.
-
-        References in use are confirmed, and those found unused for the first time begin their grace.
-
-        due: see `_triage`.
-        may_expire: whether to make second checks too.
-        """
-        # Nothing could follow from a check during the grace.
-        due = {
-            reference: checked_s
-            for reference, checked_s in due.items()
-            if checked_s is None or (may_expire and self.grace.is_over(reference, checked_s))
-        }
-        due = self._answerable(due)
-        if not due:
-            return []
-        known = await self._look_up(due)
-        expired: list[Reference] = []
-        in_use: list[Reference] = []
-        notes: dict[Reference, bytes] = {}
-        for reference, first_check_s in due.items():
-            await self.job.turn.give_way()
-            if (reference.key, reference.upload_id) in known.unsure:
-                continue
-            if known.stored_on[reference.key, reference.upload_id]:
-                in_use.append(reference)
-            elif first_check_s is None:
-                notes[reference] = self.grace.begin(reference)
-            else:
-                expired.append(reference)
-        # An empty note cancels the grace of a reference that has turned out to be in use.
-        notes |= {reference: b"" for reference in in_use if due[reference] is not None}
-        if notes:
-            entries = [
-                QueueEntry(reference.chunk_id + reference.upload_id, reference, note)
-                for reference, note in notes.items()
-            ]
-            await self._gather([self._store.update_queue(entries)])
-        settled = [reference for reference in in_use if self._is_settled(reference, known)]
-        await self._gather(map(self._keep, settled))
-        await self._recheck([reference for reference in settled if reference.is_released])
-        return expired
-
-    async def _recheck(self, confirmed: Sequence[Reference]) -> None:
-        """Release confirmed references again, unless all owners still answer that they hold the version.
-
-        A confirmation undoes a release that arrived during the check, and the chunk would stay until the reference is
-        old. A release is sent only after an owner has dropped the version, which a later lookup shows.
-        """
-        known = await self._look_up(confirmed)
-        unsettled = (reference for reference in confirmed if not self._is_settled(reference, known))
-        release = self._store.release_reference
-        await self._gather(
-            release(reference.chunk_id, reference.upload_id, is_guess=not reference.has_ended)
-            for reference in unsettled
-        )
-
-    async def _look_up(self, references: Iterable[Reference]) -> Found:
-        """Find the nodes that store the references' versions. One that an absent member may have counts as unsure."""
-        view = self._cluster.view
-        asked = list(references)
-        known = await self._uploads.find(
-            ((reference.key, reference.upload_id) for reference in asked), self._cluster.owners_and_fallbacks
-        )
-        # Members that were out before or after the lookup may not have been asked.
-        if out := view.out | self._cluster.view.out:
-            unheld = [reference for reference in asked if not known.stored_on[reference.key, reference.upload_id]]
-            known.unsure.update(
-                (reference.key, reference.upload_id) for reference in await self._hidden.among(unheld, out, self.job)
-            )
-        return known
-
-    def _answerable(self, due: dict[Reference, float | None]) -> dict[Reference, float | None]:
-        """Leave out references whose check needs a node that is down: each run would ask all others in vain."""
-        down = {node for node in self._cluster.view.required if not self._cluster.is_up(node)}
-        if not down:
-            return due
-        needed = {
-            reference: down.intersection(self._cluster.owners_and_fallbacks(file_hash(reference.key)))
-            for reference in due
-        }
-        if awaited := set().union(*needed.values()):
-            self.job.note(PeerUnreachable(min(awaited), "collection waits for it"))
-        return {reference: checked_s for reference, checked_s in due.items() if not needed[reference]}
 
     async def _remove_unused(self, candidates: Candidates, start: bytes, end: bytes) -> bool:
         """Scan all manifests, and remove the candidates' chunks that none lists; return whether the scan was complete.
@@ -420,32 +326,13 @@ class GarbageCollector:
         used = [reference for reference in expired if candidates.is_used(reference.chunk_id)]
         await self._drop_all(used, keeps_last=True)
 
-    async def _hint_misplaced(self, misplaced: list[Reference]) -> None:
-        """Hint chunks that belong to other nodes since the ring changed, before their references are due.
-
-        Unused references become due at once. Uploads under way are safe: their references are never as old as their
-        grace.
-        """
-        known = await self._look_up(misplaced)
-        now_ms = self._clock.wall_ms()
-        grace_ms = 1000 * self._limits.unreleased_grace_s
-        for reference in misplaced:
-            upload = reference.key, reference.upload_id
-            try:
-                if self._is_settled(reference, known):
-                    await self._keep(reference)
-                elif not (known.stored_on[upload] or upload in known.unsure or is_within(reference, now_ms, grace_ms)):
-                    await self._store.release_reference(reference.chunk_id, reference.upload_id, is_guess=True)
-            except DynafsError as error:
-                self.job.note(error)
-
     async def _drop_all(self, expired: Sequence[Reference], *, keeps_last: bool) -> list[Reference]:
         """Remove references that have expired; return those that are still stored unchanged.
 
         keeps_last: whether to spare a chunk's last reference, and so the chunk. A caller may pass False only after a
             complete scan has found no version that lists the chunk.
         """
-        await self._gather(self._store.drop_reference(reference, keeps_last=keeps_last) for reference in expired)
+        await self.job.gather(self._store.drop_reference(reference, keeps_last=keeps_last) for reference in expired)
         stored: dict[Reference, Reference | None] = {}
         for reference in expired:
             await self.job.turn.give_way()
@@ -458,37 +345,3 @@ class GarbageCollector:
                 metrics.chunks_collected.inc()
                 log.debug("chunk.collected", chunk=chunk_id.hex())
         return [reference for reference, current in stored.items() if current == reference]
-
-    async def _gather(self, steps: Iterable[Awaitable[None]]) -> None:
-        """Run steps together, so that one sync serves all of them, and note those that fail."""
-        for outcome in await asyncio.gather(*steps, return_exceptions=True):
-            if isinstance(outcome, DynafsError):
-                self.job.note(outcome)
-            elif outcome is not None:
-                raise outcome
-
-    def _is_settled(self, reference: Reference, known: Found) -> bool:
-        """Return whether all owners hold the version. If only some do, a write or delete is under way.
-
-        Absent members that nothing waits for (`view.out`) need not hold it.
-        """
-        upload = reference.key, reference.upload_id
-        owners = self._cluster.owners(file_hash(reference.key))
-        holders = known.stored_on[upload]
-        view = self._cluster.view
-        if upload not in known.in_rows:
-            return set(owners) - view.out <= set(holders)
-        # An old version has a record of its own (a row), with other owners than the file but equally many.
-        # Any absent member may be one of them, unless it is vacated: its partitions were given to the others.
-        possible_absent_owners = view.out.difference(view.ring.vacated)
-        return len(holders) >= max(len(owners) - len(possible_absent_owners), 1)
-
-    async def _keep(self, reference: Reference) -> None:
-        """Confirm a reference, and hint its chunk if other nodes own it."""
-        chunk_id, upload_id, key, _ = reference
-        # Undo only the release that the check has refuted: one that was there before it, and is unchanged.
-        # A release that has arrived during the check is the only record of its delete here.
-        keeps_release = not reference.is_released or self._store.reference(chunk_id, upload_id) != reference
-        await self._store.confirm_reference(chunk_id, upload_id, key, keeps_release=keeps_release, is_listed=True)
-        if await self._handoff.hint_chunk(reference):
-            self.job.note_repair()

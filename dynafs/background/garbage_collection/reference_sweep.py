@@ -4,7 +4,7 @@ A *reference* ties a chunk to an upload. Normally a delete *releases* it, which 
 
 It finds the references of abandoned uploads and lost releases, which have grown old; references to chunks that belong
 to other nodes; and releases without an entry in the queue, which an older version of dynafs leaves. So every start is a
-reason to sweep. One that a restart has cut short resumes, or it might never leave collection any time.
+reason to sweep. An interrupted sweep resumes, so that frequent restarts cannot starve the collection that follows it.
 """
 
 from dynafs.jobs.job import Job
@@ -53,6 +53,7 @@ class ReferenceSweep:
             await self._job.step()
             now_ms = self._clock.wall_ms()
             owners = self._cluster.view.owners
+            # A release sets the time of a reference back to 1970, so it counts as old.
             suspects = [
                 reference
                 for reference in page

@@ -18,7 +18,7 @@ from itertools import islice
 from dynafs.errors import StoreFailed
 from dynafs.observe.events import get_logger
 from dynafs.ports.rows import LostFile
-from dynafs.storage.chunk_batch import AcceptDamage, Adopt, ChunkWrite, NoteEnd, Quarantine
+from dynafs.storage.chunk_writes import AcceptDamage, Adopt, ChunkWrite, NoteEnd, Quarantine
 from dynafs.storage.disk import ChunkPlace, Disk, decode_place, is_accepted_row, segment_name
 from dynafs.storage.index.scans import references_to
 from dynafs.storage.os_errors import translate

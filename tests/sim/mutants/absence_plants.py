@@ -9,8 +9,8 @@ from dynafs.admin.self_healing.absences import AbsenceKeeper
 from dynafs.admin.self_healing.rebuilds import Rebuilds
 from dynafs.admin.status import verdict
 from dynafs.background.garbage_collection.hidden_versions import HiddenVersions
-from dynafs.background.garbage_collection.job import GarbageCollector
 from dynafs.background.garbage_collection.manifest_scan import ManifestScan
+from dynafs.background.garbage_collection.reference_checks import ReferenceChecks
 from dynafs.background.garbage_collection.tombstones import TombstoneReaper
 from dynafs.background.rejoin.return_review import ReturnReview, _Objection
 from dynafs.background.repair.upload_lookup import UploadLookup
@@ -218,7 +218,7 @@ ABSENCE_PLANTS = {
     "rebuild-waits-for-vacated-fragments": [(Fill, "_may_return", _vacated_may_return)],
     "change-back-without-room": [(rebuilds, "shortages", _fits_anyway)],
     "only-a-quorum-scanned": [
-        (GarbageCollector, "_answerable", _wait_for_nobody),
+        (ReferenceChecks, "_answerable", _wait_for_nobody),
         (UploadLookup, "find", _find_among_live),
         (ManifestScan, "_ask_all", _ask_live),
     ],

@@ -4,6 +4,7 @@ from dynafs.background.garbage_collection import grace
 from dynafs.background.garbage_collection.backstop import Backstop
 from dynafs.background.garbage_collection.job import GarbageCollector
 from dynafs.background.garbage_collection.orphans import OrphanCount
+from dynafs.background.garbage_collection.reference_checks import ReferenceChecks
 from dynafs.background.garbage_collection.reference_sweep import ReferenceSweep
 from dynafs.contents.missed_releases import MissedReleases
 from dynafs.contents.references import ReferenceNotifier
@@ -90,7 +91,7 @@ COLLECTION_PLANTS = {
     "orphan-freed-at-once": [(Backstop, "may_drop", _drop_unless_held)],
     "vanished-records-believed": [(OrphanCount, "is_suspect", _suspect_nothing)],
     "empty-index-believed": [(recovery, "has_commits", _trust_any_index)],
-    "check-undoes-release": [(GarbageCollector, "_recheck", _trust_the_first_lookup)],
+    "check-undoes-release": [(ReferenceChecks, "_recheck", _trust_the_first_lookup)],
     "dead-reference-outlasts-scan": [(GarbageCollector, "_remove_unused", _keep_dead_references_of_used_chunks)],
     "swept-in-every-run": [(ReferenceSweep, "is_due", _sweep_always)],
     "queue-trusted-at-start": [(ReferenceSweep, "is_due", _trust_the_queue_at_start)],

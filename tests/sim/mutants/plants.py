@@ -8,8 +8,8 @@ from typing import Any
 import msgspec
 
 from dynafs.background.garbage_collection.candidates import Candidates
-from dynafs.background.garbage_collection.job import GarbageCollector
 from dynafs.background.garbage_collection.manifest_scan import ManifestScan
+from dynafs.background.garbage_collection.reference_checks import ReferenceChecks
 from dynafs.background.garbage_collection.tombstones import TombstoneReaper
 from dynafs.background.hinted_handoff.job import Handoff
 from dynafs.background.repair.upload_lookup import Upload, UploadLookup
@@ -32,9 +32,10 @@ from dynafs.replica.fence import Fence
 from dynafs.replica.stamps import StampSource
 from dynafs.ring.paxos import Acceptor, Proposal
 from dynafs.ring.view import RingView
-from dynafs.storage.chunk_batch import ChunkBatch, ChunkWrite, MoveChunks
+from dynafs.storage.chunk_batch import ChunkBatch
 from dynafs.storage.chunk_reader import ChunkReader
 from dynafs.storage.chunk_table import ChunkTable
+from dynafs.storage.chunk_writes import ChunkWrite, MoveChunks
 from dynafs.storage.disk import ChunkPlace
 from dynafs.storage.index.merkle import TreeWrites
 from dynafs.storage.records.lane import RecordLane
@@ -161,15 +162,15 @@ def _ignore_other_references(self: ChunkBatch, chunk_id: bytes, upload_id: bytes
     return True
 
 
-_check_references = GarbageCollector._check
+_check_references = ReferenceChecks.check
 
 
 async def _collect_without_grace(
-    self: GarbageCollector, due: dict[Reference, float | None], *, may_expire: bool
+    self: ReferenceChecks, due: dict[Reference, float | None], *, may_expire: bool
 ) -> list[Reference]:
     """Remove a reference after one check, without the grace."""
-    self._limits.grace_s = 0.0
-    self.grace.is_over = lambda _, first_check_s: first_check_s is not None
+    self._cluster.limits.grace_s = 0.0
+    self._grace.is_over = lambda _, first_check_s: first_check_s is not None
     return await _check_references(self, due, may_expire=may_expire)
 
 
@@ -279,11 +280,11 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "collected-on-silence": [
         *WITHOUT_BACKSTOP,
         (UploadLookup, "_ask", _count_silence_as_unused),
-        (GarbageCollector, "_answerable", lambda _, due: due),
+        (ReferenceChecks, "_answerable", lambda _, due: due),
         (ManifestScan, "note_uses", _trust_references),
     ],
     "last-reference-alone": [(ManifestScan, "note_uses", _trust_references)],
-    "collected-without-grace": [(GarbageCollector, "_check", _collect_without_grace)],
+    "collected-without-grace": [(ReferenceChecks, "check", _collect_without_grace)],
     "reference-counted-twice": [
         (ChunkBatch, "_is_last", _ignore_other_references),
         (ManifestScan, "note_uses", _trust_references),
