@@ -161,6 +161,7 @@ class HistoryGateway:
         moment = await self._moment(wanted.bucket, wanted.at_ms)
         await check_undoable(self._buckets, wanted.bucket)
         started_ms, last_path = _parse_cursor(after)
+        # The first page has no `started_ms`. It takes the time that the cursor then carries to all later pages.
         cursor_ms = started_ms or await self.now_ms()
         limit = min(max(limit, 1), RESTORED_FILES_MAX)
         warnings = await self._warnings(moment, wanted.path)

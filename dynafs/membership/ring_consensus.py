@@ -100,12 +100,14 @@ class RingConsensus:
         # A vote is open (pending) if a member has accepted a state, but has not learned the decision. With two members
         # that is harmless: the other one is in every majority, so a later proposal finds what it has accepted.
         is_pending = len(others) > 1 and any(reply.is_pending for reply in replies.values())
-        if is_enough and is_pending:
+        if not is_enough:
+            raise RingBehind("too few members reply with their ring state", version=register.state.version)
+        if is_pending:
             # This node may have begun the open vote before it lost its disk. Any new proposal completes that vote.
             with suppress(RingChanged, RingUndecided):
                 await self.propose(self.state.renewed())
-        if not is_enough or is_pending:
-            raise RingBehind("too few members reply with their ring state", version=register.state.version)
+            # Even after a decision, the replies above are outdated, so the caller must retry.
+            raise RingBehind("a vote on the ring was still open", version=register.state.version)
         await register.abstain()
 
     async def catch_up(self, nodes: Sequence[str]) -> int:
@@ -248,6 +250,7 @@ class RingConsensus:
 
         def add_promise(node: str, acceptor: Acceptor) -> bool:
             # Survivors must not complete an ordinary vote: the lost majority may have decided otherwise.
+            # Only an ordinary value has the vote's own version, since a recovery adds `VERSION_JUMP`.
             is_void = is_recovery and acceptor.value and decode_ring_state(acceptor.value).version == proposal.version
             proposal.add_promise(node, Acceptor(acceptor.version, acceptor.promised) if is_void else acceptor)
             return proposal.is_promised

@@ -98,11 +98,12 @@ class RollbackWatch:
         self._announced_s = clock.monotonic_s()
         self._has_advance_failed = False
         doubt = self._progress.doubt
+        # A copy of a running node counts as a loss, like missing writes. A copy of a stopped node may be complete.
         if doubt in (Doubt.BEHIND, Doubt.CHUNKS_BEHIND) or (doubt is Doubt.LIVE_COPY and cluster.others):
             self.note_loss(doubt.value)
         elif doubt is not None:
             log.info("node.disk_copied", waits_for=cluster.others)
-            self._clear_doubt()
+            self._clear_doubt_if_checked()
 
     def start(self) -> None:
         """Start reporting."""
@@ -129,7 +130,8 @@ class RollbackWatch:
         checked = self._disk.checked_by
         while peer not in checked:
             others = self._cluster.others
-            if peer not in others and (checked or not others):
+            is_checked_or_alone = bool(checked) or not others
+            if peer not in others and is_checked_or_alone:
                 return
             if peer in others and self._is_up(peer):
                 # Wake at the check, before the report ends: later requests pass then, and must not overtake this one.
@@ -158,7 +160,7 @@ class RollbackWatch:
         self._progress.check_in_place()
         self._lost_writes.update_file()
         await self._disk.keep_loss()
-        self._clear_doubt()
+        self._clear_doubt_if_checked()
         if self._progress.has_changed or self._clock.monotonic_s() - self._announced_s > IDLE_S:
             self._announced_s = self._clock.monotonic_s()
             if self._must_advance():
@@ -170,7 +172,7 @@ class RollbackWatch:
         for node in ready[:REPORTS_MAX]:
             self._start_report(node)
 
-    def _clear_doubt(self) -> None:
+    def _clear_doubt_if_checked(self) -> None:
         """Trust a copied directory once all peers that must be heard have been asked, and none knows a later state."""
         if self._disk.is_unchecked_copy and self._disk.checked_by.issuperset(self._cluster.witnesses):
             self._progress.clear_doubt()
@@ -240,7 +242,7 @@ class RollbackWatch:
         self._disk.checked_by.add(peer)
         if (passed := self._checks.pop(peer, None)) is not None:
             passed.set_result(None)
-        self._clear_doubt()
+        self._clear_doubt_if_checked()
         self.positions.note_generation(peer, reply.generation)
         # A stopping node gets no further reports, so it takes the peer's position from the reply.
         if is_stopping and reply.mine is not None:
@@ -250,7 +252,7 @@ class RollbackWatch:
             # The peer may forget its evidence only when the loss is on record here.
             await self._disk.keep_loss()
             report = ReportPosition(
-                position, reply.yours, refilling=lost_writes.refilling, predecessor=lost_writes.predecessor
+                position, replaces=reply.yours, refilling=lost_writes.refilling, predecessor=lost_writes.predecessor
             )
             await self._cluster.call(peer, report)
 

@@ -1,5 +1,7 @@
 """Converts one local *piece*: a whole copy of a chunk into erasure-coded fragments, or a fragment into whole copies.
 
+The new form is fragments if the ring `is_coding`, and whole copies otherwise.
+
 A *place* is a node together with the id of the piece that it should store in the new form. A *reference* ties a piece
 to an upload. It is *live* until a delete releases it, and a piece is removed with its last reference.
 
@@ -214,6 +216,7 @@ class PieceConverter:
         """Drop a local reference, on the evidence that `_hand_over` has gathered."""
         # This spares a reference that has changed: an upload may count on it.
         await self._store.drop_reference(reference)
+        # The change may also have been a release.
         await self._pass_on_release(places, reference)
 
     async def _pass_on_release(self, places: Sequence[Place], reference: Reference) -> None:

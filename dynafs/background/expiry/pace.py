@@ -34,7 +34,7 @@ class Pace:
         """Count the `due` items that a page of the search has found. Only a page without any is routine work."""
         self.backlog.run.due += due
         if due:
-            await self._end_free_step()
+            await self._step_outside_budget()
         else:
             await self.job.step()
 
@@ -42,7 +42,7 @@ class Pace:
     async def deleting(self) -> AsyncIterator[None]:
         """Run one step of deletes, and pause after it. Raises what `Pauses.check` raises."""
         await self._pauses.check()
-        await self._end_free_step()
+        await self._step_outside_budget()
         now_s = asyncio.get_running_loop().time
         began_s = now_s()
         yield
@@ -51,11 +51,12 @@ class Pace:
         rest_s = worked_s * (1 / share - 1)
         await asyncio.sleep(PAUSE_S + min(rest_s, STEP_PAUSE_S_MAX))
         self.backlog.run.deleting_s += now_s() - began_s
-        await self._end_free_step()
+        await self._step_outside_budget()
 
-    async def _end_free_step(self) -> None:
+    async def _step_outside_budget(self) -> None:
         """Wait only while the job is paused, and charge the budget nothing."""
         await self.job.admit(0)
+        # The budget is for routine work only, so deletes are counted like repairs.
         self.job.note_repair()
 
     def note(self, error: DynafsError) -> None:

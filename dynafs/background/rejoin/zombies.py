@@ -163,6 +163,7 @@ class ZombieSweep:
                 # Unless every other owner gave evidence, `lost_writes` may have to alert the operator.
                 self._disk.loss.has_unsure_removals |= len(evidence) < len(owners)
         if zombies:
+            # A former member keeps its store once for its removal from the ring, and that copy serves here too.
             set_aside = self._rescue.keep_old_disk if self._cluster.is_member else self._rescue.keep
             await set_aside()
         self._removed += len(zombies)

@@ -100,10 +100,10 @@ class FetchQueue:
         #: the job's progress for all queued pieces together
         self._progress = 0.0
 
-    def split(self, count: int, part: float) -> int:
-        """Return how many of `count` newly found pieces to fetch at once. The caller must `add` the others.
+    def split(self, count: int, progress_per_piece: float) -> int:
+        """Return how many of `count` newly found pieces to fetch at once.
 
-        part: the job's progress for each piece.
+        The others count as queued from now on, so the caller must `add` them.
         """
         now_s = self._cluster.loop.time()
         if now_s - self._renewed_s >= DIRECT_INTERVAL_S:
@@ -112,7 +112,7 @@ class FetchQueue:
         direct = min(count, self._direct_left)
         self._direct_left -= direct
         self.count += count - direct
-        self._progress += part * (count - direct)
+        self._progress += progress_per_piece * (count - direct)
         return direct
 
     async def add(self, pieces_at: Mapping[str, Mapping[bytes, Wanted]]) -> None:
@@ -147,7 +147,7 @@ class FetchQueue:
     async def drain(self, fetch: Fetch, reads: Reads) -> None:
         """Try to fetch all pieces. Raises RingChanged."""
         sources = self._sources.values()
-        # The references of one run are fetched while another is on its way.
+        # At least two, so that one prepares its run while the run of the other is in flight.
         workers_per_source = max(BATCHES_MAX // max(len(sources), 1), 2)
         workers = (self._work(source, fetch, reads) for source in sources for _ in range(workers_per_source))
         await gather_bounded(workers, workers_per_source * min(len(sources), BATCHES_MAX))

@@ -112,6 +112,7 @@ class RecordStream:
                 previous_count = len(writes)
                 fetch = partial(self._fetch, node, after, last, leaves, writes, job, on_reply)
                 after = await self._window.call(job, fetch, PAGE_SIZE_BYTES_MAX)
+                # `_fetch` has appended this page's writes. Await those of the previous page, and at the end all.
                 due_writes = writes if after is None else writes[:previous_count]
                 for write in due_writes:
                     await write
@@ -229,6 +230,7 @@ class RecordStream:
         partitions = range(first // span, view.partition_count)
         starts = [partition * span for partition in partitions if peer in view.owners_of(partition)]
         sums = await self._store.tree_sums("records", starts, span)
+        # The scan resumes within the leaf of `after`.
         leaves = [first]
         for start, total in zip(starts, sums, strict=True):
             if any(total):  # the sum of an empty partition is all zeros
