@@ -62,8 +62,9 @@ COMMIT_ID_SIZE_BYTES = 16
 SIBLINGS_MAX = 32
 #: How often an owner may refuse a commit as overtaken, while its client waits, before it must take it as it is.
 REFUSALS_MAX = 2
-#: Error codes of a node that rejected a commit without starting it.
-NOT_STARTED = (RingOutdated.code, RingBehind.code, TooManyActors.code)
+#: Errors of a node that rejected a commit without starting it, and their codes.
+REJECTIONS = (RingOutdated, RingBehind, TooManyActors)
+NOT_STARTED = tuple(kind.code for kind in REJECTIONS)
 #: Errors of calls that never left this node.
 NOT_SENT = (RequestTooLarge, PeerOverloaded, PeerOutdated)
 #: {code: class} of the errors that can be rebuilt by passing the details in an owner's reply to the constructor.
@@ -227,6 +228,8 @@ class CommitForwarder:
                 if not _is_passed_on(commit, error):
                     raise
                 failures[node] = ClockSkewed.code
+            except REJECTIONS as error:  # by this node, whose errors are not wrapped in PeerRefused
+                failures[node] = error.code
             except PeerRefused as error:
                 failures[node] = error.remote_code
                 if _is_passed_on(commit, error):

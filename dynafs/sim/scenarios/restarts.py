@@ -11,7 +11,7 @@ from dynafs.sim.client import SimClient, Target
 from dynafs.sim.deleting import delete_many
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.conditions import SMALL_WORLD
-from dynafs.sim.scenarios.stage import Stage, expect, scenario, stop_jobs, until
+from dynafs.sim.scenarios.stage import SMALL, Stage, expect, scenario, stop_jobs, until
 from dynafs.sim.versions.client import VersionClient
 
 THREE_NODES = WorldOptions(partitions=8, has_busy_files=True)
@@ -58,6 +58,18 @@ async def stop_during_a_slow_commit(stage: Stage) -> None:
     expect(await stage.put(entry_node, "f", "next") and not slow.done(), "a write waits for a node that stops")
     expect(await slow, "a forwarded commit is cut off")
     await stopping
+
+
+@scenario(THREE_NODES)
+async def entry_node_refuses_its_own_commit(stage: Stage) -> None:
+    """A conditional write of a busy file is offered to the owners in turn. The second is its entry node, which takes no
+    commits either, as when it stops or doubts its disk."""
+    first, entry_node, last = stage.owners("f")
+    target = Target("demo", "f")
+    for node in (first, entry_node):
+        await stage.client.ask(node, lambda services: services.commit_service.finish(0.0))
+    expect(await stage.client.put(first, target, "old", SMALL, is_swap=True), "the first write failed")
+    expect(await stage.client.put(entry_node, target, "new", SMALL, is_swap=True), f"{last} did not get the write")
 
 
 @scenario(SMALL_WORLD)

@@ -122,6 +122,7 @@ def _overlook_split(*_):
 
 
 NON_OWNER_PLANTS = {
+    "own-rejection-ends-the-write": [(forwarding, "REJECTIONS", ())],
     "probes-take-extra-time": [(forwarding.CommitForwarder, "_send", _send_with_the_whole_limit)],
     "non-owner-waits-for-its-disk": [(StampSource, "is_ready_within", _assume_ready)],
     "delete-needs-a-right-clock": [(Committer, "read_to_replace", _read_with_clock)],
