@@ -184,7 +184,7 @@ async def test_earliest_held_index_returns_and_ends_the_wait_of_later_ones(make_
 
 
 @pytest.mark.parametrize("lower_by", [0, 1])
-@pytest.mark.parametrize(("is_killed", "starts"), [(False, 1), (True, 0), (True, 3)])
+@pytest.mark.parametrize(("is_killed", "starts"), [(False, 1), (False, 3), (True, 0), (True, 3)])
 async def test_logs_return_after_starts_with_foreign_ones(make_cluster, lower_by, is_killed, starts):
     """After a foreign log with a lower number, RocksDB would apply the right one on top."""
     cluster = make_cluster(count=1, n=1, r=1, w=1)
