@@ -1,6 +1,7 @@
 """What a replica can tell about versions from one record alone: what it must keep, free, and accept on a full disk."""
 
 from dynafs.causality.version_set import covers
+from dynafs.files.history.fields import History
 from dynafs.files.name import KEYS_BUCKET, TARGETS_BUCKET
 from dynafs.files.version import Record, Version
 
@@ -39,8 +40,13 @@ def survives(version: Version, successor: Version | None) -> bool:
         return False
     if successor.upload_id == version.upload_id:
         return True
-    older = 0 if version.history is None else version.history.older
-    return successor.history is not None and successor.history.older > older
+    after = successor.history
+    if after is None:
+        return False
+    before = version.history or History()
+    # While versioning is suspended, a write also removes a noncurrent null version, so the count stays the same.
+    is_null_removed = not before.is_null and before.null_id not in ("", after.null_id)
+    return after.older + is_null_removed > before.older
 
 
 def is_setting(key: bytes) -> bool:

@@ -69,3 +69,19 @@ async def test_write_that_arrives_after_its_successor_counts_as_overwritten(make
         await client.put("demo", "f", b"later")
     await node.services.cluster.call("n1", StoreRecord(key, ring_version=node.services.cluster.view.version), delayed)
     await until_freed(cluster, [body])
+
+
+@pytest.mark.everyday
+async def test_write_under_suspended_versioning_ends_only_the_null_version(make_cluster):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    store = cluster.nodes["n1"].store
+    uploads = []
+    async with DynafsClient(cluster.url()) as client:
+        for mode in (None, "enabled", "suspended", "suspended"):
+            if mode:
+                await client.set_versioning("demo", mode)
+            body = os.urandom(100_000)
+            await client.put("demo", "f", body)
+            uploads.append(store.reference_of(chunk_id_of(body)).upload_id)
+    assert [bool(await store.ended_uploads.among([one])) for one in uploads] == [True, False, True, False]
