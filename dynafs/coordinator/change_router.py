@@ -71,6 +71,7 @@ class ChangeRouter:
         """
         if isinstance(change, Purge) and (batch := PURGES.get()) is not None:
             return await batch.join(change, partial(self.change, key, policy=policy))
+        self._decider.late_writes.note_begun(key)
         if isinstance(change, Add) and not change.draft.upload_id:
             # A delete marker may come without a write id.
             marker = msgspec.structs.replace(change.draft, upload_id=self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES))

@@ -75,6 +75,10 @@ class LateWrites:
         sender.has_left = presence == "gone"
         return presence == "waiting" and not sender.is_repeated
 
+    def note_begun(self, key: bytes) -> None:
+        """Note a commit that asks only after its first round, so that no abandoned one passes it meanwhile."""
+        self.passes(key, None)
+
     async def check(
         self,
         key: bytes,

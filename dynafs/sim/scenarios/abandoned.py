@@ -6,6 +6,7 @@ from functools import partial
 from itertools import product
 from typing import Any, TypeVar
 
+from dynafs.coordinator.late_writes import PROMPT_S
 from dynafs.coordinator.sender import SENDER, Presence, Sender
 from dynafs.files.policy import BucketPolicy
 from dynafs.files.versioning import VersioningMode
@@ -18,7 +19,7 @@ from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, scenario
 from dynafs.sim.versions.client import VersionClient
 from dynafs.wire.messages.message import Message
-from dynafs.wire.messages.records import CommitVersion, StoreRecord
+from dynafs.wire.messages.records import CommitVersion, PrepareRecord, StoreRecord
 
 T = TypeVar("T")
 
@@ -178,6 +179,46 @@ async def _queue(stage: Stage, target: Target, node: str, state: Presence, *, is
     expect(await latest, f"the last write of {name} was refused")
     expect(await stage.client.get(node, target), "the read failed")
     expect(stage.client.last_value(target) == f"{name} new", f"an abandoned write of {name} has undone a later one")
+
+
+@scenario(WorldOptions(nodes=4, partitions=8))
+async def abandoned_request_meets_a_first_round(stage: Stage) -> None:
+    """The later write is versioned or conditional, and has only begun its Paxos round."""
+    await stage.client.ask("n1", lambda services: services.buckets.find_or_make("kept"))
+    versions = VersionClient(stage.world, stage.history, "kept")
+    expect(await versions.set_mode("n1", VersioningMode.ENABLED), "versioning cannot be enabled")
+    states: tuple[Presence, ...] = ("gone", "waiting")
+    for number, (bucket, rank, state) in enumerate(product(("kept", "demo"), (0, 1, 3), states)):
+        target = Target(bucket, f"f{number}")
+        owners = stage.world.owners(file_hash(target.file.key))
+        ranked = [*owners, *(name for name in stage.world.names if name not in owners)]
+        is_served = await _meet_first_round(stage, target, ranked[rank], state)
+        expect(is_served == (state == "waiting"), f"the late write of {target.name} ({state}) got the wrong answer")
+
+
+async def _meet_first_round(stage: Stage, target: Target, node: str, state: Presence) -> bool:
+    """Deliver a late write while its successor waits for promises, and return whether the late one is served."""
+
+    async def put(attempt: _Attempt, value: str, *, is_swap: bool) -> bool:
+        if target.bucket == "demo":
+            return await attempt.put(node, target, value, SMALL, is_swap=is_swap)
+        client = VersionClient(stage.world, stage.history, target.bucket, "attempt", connection=attempt)
+        return bool(await client.put(node, target.path, value))
+
+    old = _Attempt(stage)
+    new = _Attempt(stage)
+    late = asyncio.create_task(put(old, f"{target.name} old", is_swap=False))
+    await asyncio.sleep(TIMEOUT_S)
+    old.state = state
+    promises = Obstacle(stage, "holds reply", lambda _, request: isinstance(request, PrepareRecord))
+    new.is_delivered.set()
+    latest = asyncio.create_task(put(new, f"{target.name} new", is_swap=True))
+    await promises.met()
+    old.is_delivered.set()
+    await asyncio.wait([late], timeout=PROMPT_S / 2)
+    promises.lift()
+    expect(await latest or state == "waiting", f"the last write of {target.name} was refused")
+    return await late
 
 
 @scenario(WorldOptions(clock_offsets_ms={"n2": -20_000}))

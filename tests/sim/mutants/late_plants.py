@@ -33,6 +33,10 @@ async def _skip(_):
     """Decide without waiting for the evidence."""
 
 
+def _note_nothing(*_):
+    """Learn of a versioned or conditional write only after its first round."""
+
+
 def _always_pass(*_):
     """Let every request write, however late it is."""
     return True
@@ -60,6 +64,7 @@ LATE_PLANTS = {
     "abandoned-request-trusts-clocks": [(ClockLag, "measure", _skip)],
     "abandoned-request-outruns-close": [(late_writes, "_settle", _skip)],
     "abandoned-request-misses-rival": [(LateWrites, "_rivals", _miss_writes_in_flight)],
+    "abandoned-request-passes-first-round": [(LateWrites, "note_begun", _note_nothing)],
     "abandoned-request-blocks-successor": [(LateWrites, "_rivals", _date_by_commit)],
     "abandoned-request-trusts-queue": [(LateWrites, "forwarding_sender", _assume_queue)],
     "abandoned-request-runs-at-owner": [(LateWrites, "time_to_state_ms", _state_no_time)],
