@@ -63,7 +63,7 @@ class Backstop:
         self._grace = grace
         self._lost_writes = lost_writes
         self._started_ms = clock.wall_ms()
-        self._causes = KnownCauses(store, lost_writes)
+        self._causes = KnownCauses(store, lost_writes, clock)
         disk.observe(self._causes.note_loss)
         if disk.loss_reason or (disk.is_lost and disk.must_refill):
             self._causes.note_loss()
@@ -86,7 +86,7 @@ class Backstop:
 
     def report(self) -> OrphanReport:
         """Return what other members and previews need to know."""
-        accepted_ms = self._lost_writes.accepted_ms
+        accepted_ms = min(self._lost_writes.accepted_ms, self._causes.last_accepted_ms())
         return OrphanReport(
             self.tally,
             Gap.OPEN if self._lost_writes.lacks_records else Gap.NONE,
@@ -200,8 +200,7 @@ class Backstop:
         self._is_held = True
         causes = self._causes
         causes.note_interrupted()
-        causes.note_accepted(self._lost_writes.accepted_ms)
-        accepted_ms = causes.now.accepted_ms
+        accepted_ms = causes.last_accepted_ms()
         count = OrphanCount(self._store, accepted_ms)
         if self.has_unchecked or self._has_marks or causes.now.guesses:
             await self._count(queue, count)
@@ -211,7 +210,8 @@ class Backstop:
             asked = await ask_about_orphans(self._cluster)
             is_held = must_hold(asked)
             self._note_members(asked.replies)
-            causes.note_accepted(max((report.accepted_ms for report in asked.replies.values()), default=0))
+            for report in asked.replies.values():
+                causes.note_accepted(report.accepted_ms)
         # After news of an acceptance, the count is outdated. The orphans stay held until the next one.
         if causes.now.accepted_ms == accepted_ms:
             self._keep_tally(count)

@@ -11,7 +11,7 @@ import msgspec
 
 from dynafs.membership.facts import put_fact_soon
 from dynafs.membership.lost_writes import LostWrites
-from dynafs.ports import Store
+from dynafs.ports import Clock, Store
 from dynafs.ports.rows import GAP_FACT, Gap
 from dynafs.storage.index.stored import decode_stored
 
@@ -36,7 +36,8 @@ class Causes(msgspec.Struct, frozen=True):
 class KnownCauses:
     """Keeps the `Causes` of one node in its store."""
 
-    def __init__(self, store: Store, lost_writes: LostWrites) -> None:
+    def __init__(self, store: Store, lost_writes: LostWrites, clock: Clock) -> None:
+        self._clock = clock
         self._store = store
         self._lost_writes = lost_writes
         if stored := store.fact(CAUSES_FACT):
@@ -45,6 +46,7 @@ class KnownCauses:
             self.now = Causes(is_rebuilt=Gap.stored_in(store.fact(GAP_FACT)) is not Gap.NONE)
         self._counted_chunks = 0
         self.note_interrupted()
+        self._correct_date()
 
     def note_loss(self) -> None:
         """Note that the disk was found to be lost or outdated."""
@@ -59,13 +61,27 @@ class KnownCauses:
 
     def note_accepted(self, accepted_ms: int) -> None:
         """Note when a member's loss was accepted. That member may leave before the orphans do."""
-        self._change(accepted_ms=max(self.now.accepted_ms, accepted_ms))
+        # The member reports a future date again, until its clock is corrected or the date has come.
+        if self.now.accepted_ms < accepted_ms <= self._clock.wall_ms():
+            self._change(accepted_ms=accepted_ms)
+
+    def last_accepted_ms(self) -> int:
+        """Return when a loss of any member was last accepted, which is never later than the present."""
+        own_ms = self._lost_writes.accepted_ms
+        if own_ms != self.now.own_accepted_ms:
+            self._change(accepted_ms=max(self.now.accepted_ms, own_ms))
+        self._correct_date()
+        return self.now.accepted_ms
+
+    def _correct_date(self) -> None:
+        """Replace a date from a fast clock for good, or it would explain every loss until then."""
+        self._change(accepted_ms=min(self.now.accepted_ms, self._clock.wall_ms()))
 
     def note_queued(self, guesses: int) -> None:
         """Note how many guessed references the whole queue has, so that an old event explains no later ones."""
         accepted_ms = self._lost_writes.accepted_ms
         if accepted_ms != self.now.own_accepted_ms:
-            self._change(own_accepted_ms=accepted_ms, guesses=guesses)
+            self._change(accepted_ms=self.last_accepted_ms(), own_accepted_ms=accepted_ms, guesses=guesses)
         self._change(guesses=min(self.now.guesses, guesses), is_rebuilt=self.now.is_rebuilt and guesses > 0)
 
     def _change(self, **fields: int) -> None:
