@@ -297,7 +297,7 @@ class DiskHistory:
         if self.must_refill:
             # What the unfinished refill was to bring back is still missing.
             loss = msgspec.structs.replace(self.loss, witnesses=[], is_undone=False)
-        loss.is_copy = bool(loss.is_copy) and reason == Doubt.LIVE_COPY
+        loss.is_copy = bool(loss.is_copy) and reason == Doubt.LIVE_COPY and not self.progress.may_be_old_image
         if lost_before is not None:
             lost_before = max(lost_before, self.lost_before)
             self._state = RefillState(

@@ -17,8 +17,8 @@ The write quorum is not considered, since each bucket has its own, in a record t
 the status fails, and the node refuses the scan that garbage collection needs from it (`replica.manifests`).
 The file is the only record of the loss, and deleting it accepts the loss (`loss_acceptance`).
 
-A copied directory raises no alarm if no peer remembers a later state of it. The node has then been moved after a crash,
-or all nodes were restored to one moment.
+A copied directory raises no alarm if neither a peer nor its segments point to a later state of it. The node has then
+been moved after a crash, or all nodes were restored to one moment.
 
 The evidence is collected in `DiskHistory.loss`; the class `disk_history.Loss` describes each field.
 

@@ -43,6 +43,8 @@ class Progress(Protocol):
     failure: str
     #: how many chunks this run has found that a crash or a failure had kept out of the index
     interrupted_chunks: int
+    #: whether the start has found unindexed chunks, and cannot tell a crash from a restore of all but the segments
+    may_be_old_image: bool
     #: when 0.9.0 or a later release first opened the index
     upgraded_ms: int
 

@@ -298,6 +298,8 @@ class ChunkTable:
         # Confirm nothing if the data directory was removed, replaced or unmounted meanwhile.
         self._progress.check_in_place()
         self._progress.has_changed = True
+        if batch.entries:
+            self._progress.has_new_chunks = True
         # Free these bytes only now that no durable index row refers to them.
         for cut in batch.truncated:
             self._truncate(cut)

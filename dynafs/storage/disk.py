@@ -385,6 +385,8 @@ class DiskRoot(Protocol):
     doubt: Doubt | None
     #: whether the run that stored `noted` ended without closing the store
     was_interrupted: bool
+    #: the last position that `mark_segments` stored before this opening
+    segments_mark: Position | None
     #: see `Progress`
     upgraded_ms: int
 
@@ -394,6 +396,10 @@ class DiskRoot(Protocol):
 
     def sync(self) -> None:
         """Make the noted position durable."""
+        ...
+
+    def mark_segments(self, position: Position) -> None:
+        """Store a position with the segments, without a sync."""
         ...
 
     def reserve_segments(self, number: int) -> int:

@@ -27,6 +27,7 @@ from dynafs.storage.held_index import release_index
 from dynafs.storage.os_errors import translate
 from dynafs.storage.position_file import RUN_SIZE_BYTES, PositionFile
 from dynafs.storage.revocations import note_if_revoked
+from dynafs.storage.segments_mark import read_mark, write_mark
 
 log = get_logger()
 
@@ -51,6 +52,8 @@ class PosixRoot:
         #: set if the data directory is a copy, which may lack later writes
         self.doubt = self._file.doubt
         self.was_interrupted = self._file.was_interrupted
+        self._segments_path = directory.segments_path
+        self.segments_mark = read_mark(self._segments_path)
         self.upgraded_ms = named_ms(directory.index_path)
         try:
             # The index and the position file may be new, so make their directory entries durable.
@@ -71,6 +74,10 @@ class PosixRoot:
     def sync(self) -> None:
         """Make the noted position durable."""
         self._file.sync()
+
+    def mark_segments(self, position: Position) -> None:
+        """Store a position with the segments, without a sync."""
+        write_mark(self._segments_path, position)
 
     def reserve_segments(self, number: int) -> int:
         """Note outside the index that segment numbers up to this one are used; return the highest ever noted."""

@@ -30,6 +30,7 @@ class DiskProgress:
     missing: the confirmed position that the index lacked when it was opened, if any.
     doubt: while it is set, the position outside the index is not overwritten, because it is the evidence.
     has_changed: set by each commit that changes data, and reset by `membership.rollback_watch`.
+    has_new_chunks: set when chunks were appended, until a commit of records has followed them.
     failure: why the store confirms no more writes until it is restarted; normally empty.
     """
 
@@ -42,7 +43,9 @@ class DiskProgress:
         self.position: Position | None = None
         self.has_changed = True
         self.failure = ""
+        self.has_new_chunks = False
         self.interrupted_chunks = 0
+        self.may_be_old_image = False
         self.upgraded_ms = self._root.upgraded_ms
         if stored := disk.index.get("node", _UPGRADED_KEY):
             self.upgraded_ms = min(self.upgraded_ms, decode_stored("time of the upgrade", int, stored))
@@ -59,11 +62,28 @@ class DiskProgress:
         """Return whether the disk contains all commits up to a position. Raises StoreError."""
         return has_reached(self._disk.index, position)
 
-    def follows_crash(self) -> bool:
-        """Return whether the last run was cut off, and nothing suggests that the index was exchanged since.
+    def judge_unindexed(self, chunks: int) -> None:
+        """Decide whether the chunks that a start has found only in the segments show a crash or an outdated index.
 
-        Call it before new segment numbers are reserved.
+        Call it before new segment numbers are reserved. Raises StoreError.
         """
+        if self.missing is not None:
+            return
+        mark = self._root.segments_mark
+        noted = self._root.noted
+        if mark is not None and not self.has_reached(mark):
+            self.missing = mark
+            self.doubt = Doubt.BEHIND
+            # The next start finds these chunks indexed, so it needs other evidence.
+            self._root.note(mark)
+            self._root.sync()
+        elif mark is None or noted is None or mark.run != noted.run:
+            self.may_be_old_image = True
+        elif self._follows_crash():
+            self.interrupted_chunks = chunks
+
+    def _follows_crash(self) -> bool:
+        """Return whether the last run was cut off, and nothing suggests that the index was exchanged since."""
         if self.doubt is not None or not self._root.was_interrupted:
             return False
         # A position file that was restored along with the index does not know the later segments.
@@ -84,7 +104,14 @@ class DiskProgress:
         self.check_in_place()
         if self.doubt is None:
             self._root.note(position)
+        if self.position is None:
+            self._root.mark_segments(position)
         self.position = position
+
+    def mark_new_chunks(self, position: Position) -> None:
+        """Note with the segments that this commit has records, which may list the new chunks (`segments_mark`)."""
+        self.has_new_chunks = False
+        self._root.mark_segments(position)
 
     def clear_doubt(self) -> None:
         """Drop the doubt, so that the next commit overwrites the noted position that was the evidence for it."""

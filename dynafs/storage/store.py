@@ -61,8 +61,8 @@ class LocalStore:
         if recovered and is_index_new:
             # The index lacks the records that use these chunks, even if no position file is left to show that.
             self.progress.doubt = Doubt.BEHIND
-        elif recovered and self.progress.follows_crash():
-            self.progress.interrupted_chunks = recovered
+        elif recovered:
+            self.progress.judge_unindexed(recovered)
         # These three are derived from the records and chunks, and are built only if missing or outdated.
         build_trees(disk.index)
         build_listing_rows(disk.index)

@@ -10,7 +10,8 @@ from dynafs.wire.segments import chunk_id_of
 from tests.recovery.test_lost_files import FILES, assert_readable, put, until_status
 from tests.recovery.test_orphans import ALARM, ALONE, QUICK, leave_a_chunk, lose_records, started, until_orphans
 from tests.recovery.test_undone_slips import crash, swap
-from tests.support.live_files import copy_live
+from tests.support.clocks import set_wall_clocks
+from tests.support.live_files import copy_live, drop_attributes
 from tests.support.lost_nodes import run, wait_for
 from tests.support.stored_files import read_back, running, store
 from tests.support.waiting import until
@@ -101,9 +102,19 @@ async def leave_uploads(cluster, count):
         await cluster.nodes["n1"].store.put_chunk(chunk_id_of(body), os.urandom(16), key, body)
 
 
-@pytest.mark.parametrize("is_crash", [False, True])
-async def test_many_unindexed_uploads_raise_the_alarm_unless_a_crash_explains_them(make_cluster, is_crash):
-    """Without a crash, the index and its position file are from a backup."""
+@pytest.mark.parametrize(
+    ("is_crash", "has_attributes", "status"),
+    [
+        (True, True, ["healthy"]),
+        (True, False, ["degraded", ALARM]),
+        (False, True, ["degraded", "lost confirmed writes"]),
+        (False, False, ["degraded", ALARM]),
+    ],
+)
+async def test_many_unindexed_uploads_raise_the_alarm_unless_a_crash_explains_them(
+    make_cluster, is_crash, has_attributes, status
+):
+    """Without a crash, the index and its position file are from a backup. Without attributes, they may be."""
     cluster = await started(make_cluster, **ALONE)
     data = cluster.path / "n1"
     if not is_crash:
@@ -116,7 +127,48 @@ async def test_many_unindexed_uploads_raise_the_alarm_unless_a_crash_explains_th
     await cluster.stop()
     swap(data / "index", cluster.path / "earlier")
     (data / "position").write_bytes(position)
+    if not has_attributes:
+        drop_attributes(data / "segments")
     await cluster.start()
     await cluster.stop()
     await cluster.start()
-    assert (await until_orphans(cluster, 100))["is_alarming"] != is_crash
+    if is_crash:
+        await until_orphans(cluster, 100)
+    await until_status(cluster, *status)
+
+
+async def test_copies_after_a_power_cut_during_uploads_raise_no_alarm(make_cluster):
+    cluster = await started(make_cluster, **ALONE)
+    data = cluster.path / "n1"
+    position = (data / "position").read_bytes()
+    copy_live(data / "index", cluster.path / "earlier")
+    await leave_uploads(cluster, 3)
+    await cluster.stop()
+    swap(data / "index", cluster.path / "earlier")
+    (data / "position").write_bytes(position)
+    move(data)
+    drop_attributes(data / "segments")
+    await cluster.start()
+    await until_orphans(cluster, 3)
+    await until_status(cluster, "healthy")
+
+
+async def test_loss_that_was_accepted_under_a_fast_clock_explains_no_later_one(make_cluster, monkeypatch):
+    cluster = make_cluster(healing=QUICK, **ALONE)
+    await cluster.start()
+    await cluster.stop()
+    (cluster.path / "n1/lost-writes").touch()
+    set_wall_clocks(monkeypatch, 3_600_000)
+    await cluster.start()
+    (cluster.path / "n1/lost-writes").unlink()
+    await run(cluster, "space reclaim")
+    await cluster.stop()
+    set_wall_clocks(monkeypatch, 0)
+    await cluster.start()
+    await put(cluster, FILES)
+    await lose_records(cluster)
+    await until_status(cluster, "degraded", ALARM)
+    await cluster.stop()
+    await cluster.start()
+    await run(cluster, "space reclaim")
+    await until_status(cluster, "degraded", ALARM)

@@ -1,5 +1,6 @@
 """The files of a running store. RocksDB removes obsolete manifests and logs in the background, at any time."""
 
+import os
 import shutil
 from contextlib import suppress
 from pathlib import Path
@@ -17,3 +18,10 @@ def copy_live(source: Path, target: Path) -> Path:
 
 def current_manifest(index: Path) -> Path:
     return index / (index / "CURRENT").read_text().strip()
+
+
+def drop_attributes(path: Path) -> None:
+    """Remove the extended attributes, as a copy by tar does."""
+    for name in os.listxattr(path):
+        if name.startswith("user."):
+            os.removexattr(path, name)

@@ -206,6 +206,7 @@ class _Root:
         self.noted = platter.noted
         self.doubt = platter.doubt
         self.was_interrupted = platter.noted is not None
+        self.segments_mark = platter.segments_mark
         self.upgraded_ms = 0
 
     def note(self, position: Position) -> None:
@@ -214,6 +215,9 @@ class _Root:
 
     def sync(self) -> None:
         self._platter.noted_durably = self._platter.noted
+
+    def mark_segments(self, position: Position) -> None:
+        self._platter.segments_mark = position
 
     def reserve_segments(self, number: int) -> int:
         self._platter.last_segment = max(self._platter.last_segment, number)

@@ -32,6 +32,8 @@ class Platter:
         #: the position outside the index, and the last one that was synced
         self.noted: Position | None = None
         self.noted_durably: Position | None = None
+        #: the position that is kept with the segments
+        self.segments_mark: Position | None = None
         #: set if the medium can tell that it is a copy
         self.doubt: Doubt | None = None
         #: the folder of each time that the store was set aside
@@ -56,6 +58,11 @@ class Platter:
         snapshot.used_share = 0.0
         snapshot.cut_power()
         return snapshot
+
+    def take_segments(self, other: "Platter") -> None:
+        """Replace the segments by copies of another platter's."""
+        self.files = copy.deepcopy(other.files, {id(other): self})
+        self.segments_mark = other.segments_mark
 
     def set_aside(self, *, is_former: bool) -> None:
         """Keep the index and the segments as they are now, in a folder of their own."""

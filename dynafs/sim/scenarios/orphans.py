@@ -94,6 +94,26 @@ async def all_start_without_their_indexes(stage: Stage) -> None:
     expect(chunk_count(stage) == 0, f"{chunk_count(stage)} chunks are left of an accepted loss")
 
 
+@scenario(WITH_A_WEEK, is_forked=True)
+async def all_start_on_old_images(stage: Stage) -> None:
+    """All but the segments is rolled back to snapshots of the running nodes. The later chunks outlast the long wait."""
+    world = stage.world
+    await _restart(stage)
+    expect(await stage.put("n1", "early", "early.1", MIDDLE), "a write fails")
+    await asyncio.sleep(2.0)
+    images = {name: node.platter.snapshot() for name, node in world.nodes.items()}
+    kept = await _store(stage)
+    world.kill(*world.names)
+    for name, node in world.nodes.items():
+        images[name].take_segments(node.platter)
+        node.platter = images[name]
+    await _restart(stage)
+    await asyncio.sleep(WEEK_S + FOUND_S)
+    expect(chunk_count(stage) == kept, f"{chunk_count(stage)} chunks are left of {kept}")
+    expect(all(node.services.lost_writes.is_noted for node in world.nodes.values()), "a node reports no loss")
+    world.accept_losses()
+
+
 @scenario(WITH_A_WEEK)
 async def leftovers_wait_a_week(stage: Stage) -> None:
     """A power cut interrupts the only upload into a store. Its chunks stay for the long wait, which a restart does not

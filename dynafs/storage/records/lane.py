@@ -110,7 +110,7 @@ class RecordLane:
         self.submit(write)
         return write.future
 
-    def _commit(self, queued: Sequence[RowWrite]) -> None:  # noqa: C901, PLR0912  a call would cost every PUT
+    def _commit(self, queued: Sequence[RowWrite]) -> None:  # noqa: C901, PLR0912  a call would cost every PUT  # noqa: PLR0915  each call would cost every small PUT
         """Apply the writes and their derived rows as one atomic batch, and sync it. Runs in the lane's thread."""
         writes = [part for write in queued for part in write.parts or (write,)]
         self._disk.activity.is_used = True
@@ -162,6 +162,8 @@ class RecordLane:
         self._sums.put_back(trees.applied())
         self._counts.put_back(counts.applied())
         self._progress.confirm(position)
+        if self._progress.has_new_chunks and any(write.family == "records" for write in writes):
+            self._progress.mark_new_chunks(position)
         # Revocations of keys must survive the index (`storage.revocations`). A test of the prefix would be a call.
         for write in writes:
             if ACCESS_KEYS <= write.key < _ACCESS_KEYS_END and write.family == "records":

@@ -21,6 +21,10 @@ def _confirm_without_note(self, position):
     self.position = position
 
 
+def _leave_no_mark(self, position):
+    """Keep no sign with the segments that records have followed their chunks."""
+
+
 async def _find_no_intact_peer(self):
     """Keep the files of a snapshot that were deleted since."""
     return [], 0
@@ -75,6 +79,7 @@ ROLLBACK_PLANTS = {
     "idle-walks-take-turns": [(Job, "align_while", _never_align)],
     "positions-not-durable": [(PeerPositions, "of", _remember_until_restart)],
     "log-trusted": [(DiskProgress, "confirm", _confirm_without_note)],
+    "old-image-taken-for-crash": [(DiskProgress, "mark_new_chunks", _leave_no_mark)],
     "zombies-kept": [(ZombieSweep, "_survey", _find_no_intact_peer)],
     "last-copy-swept": [(ZombieSweep, "_survey", _judge_by_age)],
 }
