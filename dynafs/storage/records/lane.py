@@ -110,7 +110,7 @@ class RecordLane:
         self.submit(write)
         return write.future
 
-    def _commit(self, queued: Sequence[RowWrite]) -> None:  # noqa: C901, PLR0912  a call would cost every PUT  # noqa: PLR0915  each call would cost every small PUT
+    def _commit(self, queued: Sequence[RowWrite]) -> None:  # noqa: C901, PLR0912, PLR0915  a call would cost every PUT
         """Apply the writes and their derived rows as one atomic batch, and sync it. Runs in the lane's thread."""
         writes = [part for write in queued for part in write.parts or (write,)]
         self._disk.activity.is_used = True
