@@ -49,6 +49,13 @@ def _shown(found: ClientResponse, text: str) -> tuple[int, Any, str]:
     return found.status, found.headers, text
 
 
+@pytest.mark.parametrize(("prefix", "status"), [("", 204), ("image/", 403)])
+async def test_form_may_omit_a_field_that_may_have_any_value(page, prefix, status) -> None:
+    _, client = page
+    form = await client.generate_presigned_post("own", "a", Conditions=[["starts-with", "$Content-Type", prefix]])
+    assert (await send(form["url"], form["fields"]))[0] == status
+
+
 async def test_forms_of_boto3(page) -> None:
     """Both versions of signatures, names from the browser, and the responses that a form asks for."""
     server, client = page
@@ -213,7 +220,9 @@ def test_a_policy_is_json_in_base64_with_an_iso_8601_time() -> None:
         ([], {"x-ignore-this": "1", "awsaccesskeyid": "2", "signature": "3", "policy": "4"}, True),
         ([], {"acl": "private"}, False),
         ([{"acl": "private"}], {}, False),
-        ([["starts-with", "$acl", ""]], {}, False),
+        ([["starts-with", "$acl", ""]], {}, True),
+        ([{"x-amz-meta-note": ""}], {}, True),
+        ([{"x-amz-meta-note": ""}], {"x-amz-meta-note": "a"}, False),
         ([["starts-with", "$acl", ""]], {"acl": ""}, True),
         ([["eq", "$acl", "private"]], {"acl": "privat"}, False),
         ([{"success_action_status": 201}], {"success_action_status": "201"}, True),
@@ -221,7 +230,7 @@ def test_a_policy_is_json_in_base64_with_an_iso_8601_time() -> None:
         ([["starts-with", "$Content-Type", "image/"]], {"content-type": "image/png,text/html"}, False),
     ],
 )
-def test_every_field_needs_a_condition_and_every_condition_its_field(conditions, fields, is_allowed: bool) -> None:
+def test_every_field_needs_a_condition_and_a_missing_one_is_empty(conditions, fields, is_allowed: bool) -> None:
     policy = FormPolicy.of(_policy(*conditions))
     if is_allowed:
         policy.check({"key": "a", **fields}, NOW_S)

@@ -40,9 +40,9 @@ class FormCondition(NamedTuple):
         value = "..." if self.field == CUSTOMER.key else self.value
         return f'["{"starts-with" if self.is_prefix else "eq"}", "${self.field}", "{value}"]'
 
-    def is_met(self, value: str | None) -> bool:
-        """Return whether a value meets the condition. None stands for a field that the form lacks."""
-        if value is None or not self.is_prefix:
+    def is_met(self, value: str) -> bool:
+        """Return whether a value meets the condition. A field that the form lacks counts as empty."""
+        if not self.is_prefix:
             return value == self.value
         values = [one.strip() for one in value.split(",")] if self.field == "content-type" else [value]
         return all(one.startswith(self.value) for one in values)
@@ -84,7 +84,7 @@ class FormPolicy(NamedTuple):
         if self.expires_unix_s <= now_s:
             raise _refused("Policy expired.")
         for condition in self.conditions:
-            if not condition.is_met(fields.get(condition.field)):
+            if not condition.is_met(fields.get(condition.field, "")):
                 # The value may be a session token or an SSE-C key.
                 rule = f"the form does not meet the condition of its policy on {condition.field}"
                 raise _refused(f"Policy Condition failed: {condition}").by_rule(rule)
