@@ -16,6 +16,7 @@ from multidict import CIMultiDict
 
 from dynafs.access.signature_v4 import QUERY_FIELDS_CACHED_MAX
 from dynafs.errors import NameInvalid
+from dynafs.files.version import HEADER_FIELDS
 from dynafs.http.access.origins import origin_form
 from dynafs.http.fields import TOKEN, Headers, check_single
 from dynafs.http.forwarded import forwarded_part
@@ -74,6 +75,7 @@ _SIGNING = frozenset({*V4_QUERY_FIELDS, "AWSAccessKeyId", "Signature", "Expires"
 _LINK_SIGNATURE = re.compile("&X-Amz-Signature=([0-9a-f]{64})(?=&|\\Z)")
 _SINGLE_VALUED = PARAMETERS | {"uploadId", "list-type"}
 _CONTENT_HEADERS = ("content-type", "content-md5")
+_STORED_HEADERS = frozenset(map(str.lower, HEADER_FIELDS))
 _CHECKSUM_PREFIXES = ("x-amz-checksum-", "x-amz-sdk-checksum-")
 
 
@@ -90,6 +92,7 @@ class Scheme(IntEnum):
 Pairs = tuple[tuple[str, str], ...]
 #: Their content types in the query and in the header may differ: all of the query is signed, or nothing is.
 _LINKS = (Scheme.V4_QUERY, Scheme.NONE)
+_VERSION_2 = (Scheme.V2_HEADER, Scheme.V2_QUERY)
 
 
 class S3Request(msgspec.Struct, frozen=True):
@@ -127,6 +130,7 @@ class _Query(msgspec.Struct, frozen=True):
     """A parsed query, which can be shared between requests. `S3Request` explains the fields.
 
     hoisted: the headers that were given in the query, by name.
+    stored: the fields that an upload takes as headers to store, such as Cache-Control.
     """
 
     scheme: Scheme
@@ -134,6 +138,7 @@ class _Query(msgspec.Struct, frozen=True):
     signature: str | None
     fields: Mapping[str, str]
     hoisted: Mapping[str, str]
+    stored: Pairs
 
 
 def parse_request(method: str, target: str, headers: Headers, known: BucketHosts) -> S3Request:
@@ -150,7 +155,7 @@ def parse_request(method: str, target: str, headers: Headers, known: BucketHosts
     query, link_signature = _query_of(raw_query, headers.get("Authorization", ""))
     scheme = query.scheme
     hoisted = query.hoisted
-    if hoisted and scheme not in (Scheme.V2_HEADER, Scheme.V2_QUERY) and "x-amz-copy-source" not in hoisted:
+    if hoisted and scheme not in _VERSION_2 and "x-amz-copy-source" not in hoisted:
         # Ignored, as on Amazon: some SDKs presign the checksum of an empty body. Not so in version 2, whose signature
         # would let anyone move a checksum into the query to get rid of it.
         hoisted = {name: value for name, value in hoisted.items() if not name.startswith(_CHECKSUM_PREFIXES)}
@@ -172,6 +177,11 @@ def parse_request(method: str, target: str, headers: Headers, known: BucketHosts
     if "%" in path or not path.isascii():
         bucket = host_bucket or _name_in(bucket)
         key = _name_in(key)
+    fields = query.fields
+    if query.stored and key and method in ("PUT", "POST"):
+        fields = {name: value for name, value in fields.items() if name.lower() not in _STORED_HEADERS}
+        headers = _with_stored(headers, query)
+        names = sort_names(tuple(headers))
     return S3Request(
         method,
         path,
@@ -179,7 +189,7 @@ def parse_request(method: str, target: str, headers: Headers, known: BucketHosts
         key,
         bool(host_bucket),
         tuple(hosts),
-        query.fields,
+        fields,
         query.pairs,
         link_signature,
         headers,
@@ -211,7 +221,9 @@ def _parsed_query(raw: str, scheme: Scheme | None) -> _Query:
     pairs = list(map(_query_pair, raw.split("&"))) if raw else []
     scheme = scheme or _scheme_of(pairs)
     signed = tuple(one for one in pairs if one[0] != "X-Amz-Signature")
-    return _Query(scheme, signed, dict(pairs).get("X-Amz-Signature"), *_split_query(pairs, scheme))
+    # Version 2 does not sign these, so anyone could have added them.
+    stored = () if scheme in _VERSION_2 else tuple(one for one in pairs if one[0].lower() in _STORED_HEADERS)
+    return _Query(scheme, signed, dict(pairs).get("X-Amz-Signature"), *_split_query(pairs, scheme), stored)
 
 
 def _scheme_of(pairs: Sequence[tuple[str, str]]) -> Scheme:
@@ -286,6 +298,24 @@ def _merged(headers: Headers, hoisted: Mapping[str, str], scheme: Scheme) -> Hea
         if found.get(name, value) != value and not is_default:
             raise S3Error("AccessDenied", f"the header {name[:100]} differs from its value in the query")
         found[name] = value
+    return found
+
+
+def _with_stored(headers: Headers, query: _Query) -> Headers:
+    """Add the headers to store from the query of an upload. Raises S3Error.
+
+    A header that was sent as well stays, unless it is only the choice of a link's holder.
+    """
+    signed = dict(query.pairs).get("X-Amz-SignedHeaders", "").split(";")
+    found = CIMultiDict(headers)
+    seen: dict[str, str] = {}
+    for name, value in query.stored:
+        lower = name.lower()
+        if seen.setdefault(lower, value) != value or CONTROL.search(value):
+            raise S3Error("InvalidArgument", f"the query must have one printable value for {name}")
+        is_holders = query.scheme is Scheme.V4_QUERY and lower not in signed
+        if is_holders or name not in headers:
+            found[lower] = value.strip(" \t")
     return found
 
 

@@ -27,7 +27,7 @@ _REFUSED = {
     "x-amz-object-lock-": f"use {', '.join(LOCK_HEADERS)}",
     "x-amz-write-offset-bytes": "use a multipart upload",
 }
-#: Query fields that never change what is done.
+#: Query fields that never change what is done. `parsing` has taken out those that an upload stores.
 _IGNORED = re.compile(
     r"""
     x-.*  # free for clients' own use, as on Amazon
