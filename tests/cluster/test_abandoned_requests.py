@@ -116,6 +116,10 @@ async def nodes(tmp_path):
         yield nodes
 
 
+def started(ahead_s=0):
+    return {"X-Request-Start": f"t={time.time() + ahead_s:.3f}"}
+
+
 def tags(value):
     return b"<Tagging><TagSet><Tag><Key>k</Key><Value>%s</Value></Tag></TagSet></Tagging>" % value
 
@@ -242,6 +246,35 @@ async def test_client_that_leaves_overwrites_through_a_proxy_whatever_its_clock(
         await leave_at_once(writer, nodes.encode("PUT", target, b"second", fields, behind_s))
         assert b" 20" in await reader.readline()
         assert await nodes.call("GET", target) == b"second"
+
+
+@pytest.mark.everyday
+async def test_corrected_clock_of_a_proxy_costs_no_write_of_a_client_that_leaves(nodes):
+    for target, ahead_s in product(("/demo/s3", "/v1/files/demo/native"), (-30, 30, 3600)):
+        fields = PROXIED | {"User-Agent": f"sensor{ahead_s}"}
+        reader, writer = await nodes.connect(target)
+        writer.write(nodes.encode("PUT", target, b"first", fields | started(ahead_s)))
+        assert b" 20" in await reader.readline()
+        reader, writer = await nodes.connect(target)
+        await leave_at_once(writer, nodes.encode("PUT", target, b"second", fields | started()))
+        assert b" 20" in await reader.readline()
+        assert await nodes.call("GET", target) == b"second"
+
+
+async def test_request_start_alone_marks_a_proxy_that_keeps_its_connections(nodes):
+    target = "/v1/files/demo/k"
+    connections = [await nodes.connect(target) for _ in range(2)]
+    for reader, writer in connections:
+        writer.write(nodes.encode("PUT", target, b"first", started()))
+        await reader.readline()
+    delayed = nodes.encode("PUT", target, b"delayed", started(-2))
+    await asyncio.sleep(LATE_S)
+    await nodes.call("PUT", target, b"second")
+    prompt = nodes.encode("PUT", target, b"prompt", started())
+    for request, (reader, writer) in zip((prompt, delayed), connections, strict=True):
+        await leave_at_once(writer, request)
+        await reader.read()
+        assert await nodes.call("GET", target) == b"prompt"
 
 
 async def test_slow_clock_costs_no_write_beside_a_right_one_at_the_same_address(nodes):

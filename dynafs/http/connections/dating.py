@@ -22,6 +22,7 @@ from dynafs.peers.waking import Waking
 MATCH_S = 1 + PROMPT_S
 #: If the previous request began so recently, no signature can improve on the connection's date.
 BUSY_S = 0.1
+_REQUEST_START = "X-Request-Start"
 
 
 class RequestDates:
@@ -55,7 +56,7 @@ class RequestDates:
 
     def begin_write(self, line: Line, target: str, headers: Headers) -> None:
         """Date a request, and tell the commits of the current task that they carry it out."""
-        self.is_proxied = "X-Forwarded-For" in headers
+        self.is_proxied = "X-Forwarded-For" in headers or _REQUEST_START in headers
         age_s = time.time() - stated_s(headers[SENT]) if SENT in headers else -math.inf
         if age_s > -MATCH_S:
             self.sender = Sender(line, time.monotonic() - max(age_s, 0), is_repeated=True)
@@ -77,12 +78,21 @@ class RequestDates:
         arrived_s = self._arrived_s()
         signed_s = self._read(headers, "X-Amz-Date" if "X-Amz-Date" in headers else "Date")
         if self.is_proxied:
-            arrived_s = min(arrived_s, self._read(headers, "X-Request-Start"))
+            arrived_s = min(arrived_s, self._reached_proxy_s(headers, arrived_s))
             return signed_s if signed_s < arrived_s - MATCH_S and _always_waits(headers) else arrived_s
         # A link may be used long after it was made, so it can show promptness, but no delay.
         if link_date := target.partition("X-Amz-Date=")[2].partition("&")[0]:
             signed_s = unix_s(link_date) - time.time() + time.monotonic()
         return arrived_s if arrived_s - MATCH_S <= signed_s <= time.monotonic() + MATCH_S else self.sent_after_s
+
+    def _reached_proxy_s(self, headers: Headers, arrived_s: float) -> float:
+        """Return when a request has reached the proxy, or infinity if that is unknown."""
+        adjusted_s = self._read(headers, _REQUEST_START)
+        now_s = time.monotonic()
+        shown_s = unix_s(headers.get(_REQUEST_START, "")) - time.time() + now_s
+        # The clock may have been corrected since its error was learned, and clients that leave never renew that.
+        is_right = arrived_s - PROMPT_S <= shown_s <= now_s + PROMPT_S
+        return max(adjusted_s, shown_s) if is_right else adjusted_s
 
     def _read(self, headers: Headers, name: str) -> float:
         """Return the monotonic time in a header; infinity if there is none, or its clock is not believed."""
