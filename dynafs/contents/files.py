@@ -75,6 +75,11 @@ class FileReader:
         """Return the version with a client's id. Raises VersionIdInvalid, VersionIsMarker, and like `newest`."""
         return check_is_file(name, await read_version(self._records, name, check_version_id(version_id), policy))
 
+    async def earlier_delete(self, name: FileName, policy: QuorumPolicy, retry_id: bytes) -> Receipt | None:
+        """Return the receipt of the delete with this id if it was the object's last write. Raises QuorumError."""
+        newest = (await self._records.read(name.key, policy)).newest
+        return Receipt(newest, []) if newest is not None and newest.upload_id.endswith(retry_id) else None
+
     async def delete_if(
         self, name: FileName, policy: QuorumPolicy, condition: WriteCondition, upload_id: bytes = b""
     ) -> Receipt:

@@ -159,14 +159,17 @@ class Publisher:
             chunks.release()
         return receipt
 
-    async def delete(self, target: WriteTarget) -> Receipt:
+    async def delete(self, target: WriteTarget, retry_id: bytes = b"") -> Receipt:
         """Write a tombstone over an object, whatever the quota.
 
+        retry_id: becomes the end of the tombstone's write id. The rest is random, since no two writes may share an id.
         Raises NotFound, PreconditionFailed, QuorumError, and the other commit errors that `publish` lists.
         """
         if target.recheck is not None:
             await target.recheck()
-        upload_id = b"" if target.request is None else self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
+        upload_id = b""
+        if target.request is not None or retry_id:
+            upload_id = self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES - len(retry_id)) + retry_id
         tombstone = Version(UNSTAMPED, VersionKind.TOMBSTONE, upload_id)
         return await self.once(target, tombstone, partial(self._delete, target, upload_id))
 

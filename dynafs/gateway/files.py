@@ -278,13 +278,16 @@ class FileGateway:
         publisher = self._assembly.publisher
         target = await self._planner.target(write, policy)
         try:
-            receipt = await publisher.delete(target)
+            receipt = await publisher.delete(target, write.retry_id)
             return Written(receipt, policy.is_available)
         except (NotFound, PreconditionFailed) as error:
-            # Without an ETag there is no object. S3 and any retrying client count that as success, so the event of an
+            # Without an ETag there is no object. A retrying client may count that as success, so the event of an
             # earlier attempt must not be lost.
-            if error.evidence.get("etag") is None:
-                await publisher.resend_event(target)
+            if error.evidence.get("etag") is not None:
+                raise
+            await publisher.resend_event(target)
+            if write.retry_id and (own := await self._files.earlier_delete(write.name, target.policy, write.retry_id)):
+                return Written(own, policy.is_available)
             raise
 
     async def resend_event(self, write: Write, version: Version | None) -> None:

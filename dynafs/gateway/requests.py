@@ -48,6 +48,8 @@ class Write(NamedTuple):
     event: the type of the event notification. A copy or a multipart completion replaces the default.
     actor: returns the caller, for that notification.
     encryption: None for the bucket's default.
+    retry_id: is the same in all attempts of a delete, so that a retry succeeds if it finds its own tombstone. Unlike
+        an idempotency key it needs no further write, but it lasts only until that tombstone is replaced.
     """
 
     name: FileName
@@ -62,6 +64,7 @@ class Write(NamedTuple):
     event: str = PUT
     actor: FindActor = Actor
     encryption: Encryption | None = None
+    retry_id: bytes = b""
 
 
 class CopySource(NamedTuple):

@@ -75,3 +75,33 @@ async def test_write_just_before_a_copy_or_a_marker_is_not_hidden_unseen(here, t
         report = await mirror(f"here:{bucket}", url, code=1)
     assert "the target has a newer version" in str(report)
     assert await there.history(bucket) == "ax"
+
+
+@pytest.mark.parametrize("target", ["plain", "versioned"])
+async def test_file_deleted_just_before_its_delete_fails_no_pass(here, there, bucket, target):
+    await surplus_file(here, there, bucket, target)
+
+    async def delete_first(request, forward):
+        if request.method == "DELETE":
+            await there.write(bucket, "-")
+        return await forward()
+
+    async with link(there, delete_first) as url:
+        await mirror(f"here:{bucket}", url, "--delete", "--force")
+    assert await there.history(bucket) == ("a-" if target == "versioned" else "")
+
+
+async def test_marker_added_just_before_its_copy_fails_no_pass(here, there, bucket):
+    await here.create(bucket, versioned=True)
+    await here.write(bucket, "a")
+    await mirror(f"here:{bucket}", "there:")
+    await here.write(bucket, "-")
+
+    async def delete_first(request, forward):
+        if request.method == "DELETE":
+            await there.write(bucket, "-")
+        return await forward()
+
+    async with link(there, delete_first) as url:
+        await mirror(f"here:{bucket}", url)
+    assert await there.history(bucket) == "a-"

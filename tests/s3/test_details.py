@@ -85,7 +85,7 @@ DELETE_CONDITIONS = {"ETag": "IfMatch", "Size": "IfMatchSize", "LastModifiedTime
     "members", [one for size in (1, 3) for one in combinations(DELETE_CONDITIONS, size)], ids="+".join
 )
 async def test_a_delete_needs_all_its_conditions(s3, file, members) -> None:
-    """They can be sent alone or together, and do not apply to a missing file."""
+    """They can be sent alone or together. Only an ETag requires that the file exists."""
 
     def delete(values):
         return s3.delete_object(**file, **{DELETE_CONDITIONS[member]: values[member] for member in members})
@@ -101,7 +101,10 @@ async def test_a_delete_needs_all_its_conditions(s3, file, members) -> None:
     assert (await s3.get_object(**file))["Body"] == BODY
     await delete(right)
     assert await refusal(s3.get_object(**file)) == ("NoSuchKey", 404)
-    await delete(wrong)
+    if "ETag" in members:
+        assert await refusal(delete(wrong)) == ("NoSuchKey", 404)
+    else:
+        await delete(wrong)
 
 
 async def test_modified_since_in_the_future_is_ignored(s3, bucket, file) -> None:

@@ -83,11 +83,17 @@ class Racer:
     def release(self, owner: str) -> None:
         """Delete the lock. owner: what is in it."""
         etag = md5(owner.encode(), usedforsecurity=False).hexdigest()
+        is_open = False
         while True:
             try:
                 self._send(lambda s3: s3.delete_object(**LOCK, IfMatch=f'"{etag}"'))
             except Unanswered:
+                is_open = True
                 continue
+            except ClientError as error:
+                _expect(error, "NoSuchKey")
+                if not is_open:
+                    raise SystemExit(f"FAILED: {owner} has lost its lock, or its retry was refused") from error
             return
 
     def _owner(self) -> str:

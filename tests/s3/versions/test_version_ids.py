@@ -133,8 +133,9 @@ async def test_conditions(s3, bucket, file):
         assert await refusal(s3.delete_object(**wrong)) == FAILED
     await s3.delete_object(**old, IfMatch=old_etag, IfMatchSize=3)
     marker = (await s3.delete_object(**file, IfMatch=new_etag))["VersionId"]
+    assert await refusal(s3.delete_object(**file, IfMatch=new_etag)) == ("NoSuchKey", 404)
+    assert "VersionId" not in await s3.delete_object(**file, IfMatchSize=5)
     for condition in {"IfMatch": new_etag}, {"IfMatchSize": 5}:
-        assert "VersionId" not in await s3.delete_object(**file, **condition)
         assert await refusal(s3.delete_object(**file, VersionId=marker, **condition)) == FAILED
     assert await refusal(s3.put_object(**file, IfMatch=new_etag)) == ("NoSuchKey", 404)
     last = await put(s3, file, IfNoneMatch="*")

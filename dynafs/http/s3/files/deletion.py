@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 import msgspec
 from aiohttp import web
+from blake3 import blake3
 from msgspec.structs import replace
 
 from dynafs.access import Action
@@ -13,6 +14,7 @@ from dynafs.errors import DynafsError, NotFound, PreconditionFailed, VersionIsMa
 from dynafs.files import FileName, Version
 from dynafs.files.conditions import parse_date
 from dynafs.files.history.changes import Purge
+from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.files.write_condition import WriteCondition
 from dynafs.gateway import Write
 from dynafs.gateway.deletion import Removal
@@ -36,6 +38,10 @@ from dynafs.services import Services
 
 #: Keys of one DeleteObjects.
 DELETED_MAX = 1000
+#: Half of a write id; see `Publisher.delete`.
+_RETRY_ID_SIZE_BYTES = UPLOAD_ID_SIZE_BYTES // 2
+#: A write id that no version has.
+_NO_WRITE = b"none"
 
 
 class DeleteCondition(NamedTuple):
@@ -86,7 +92,7 @@ class Deleted(NamedTuple):
 
 
 class DeletionOperations:
-    """Deletes files and versions. One that does not exist is deleted already, whatever the condition."""
+    """Deletes files and versions. One that does not exist is deleted already, unless a file needs an ETag."""
 
     def __init__(self, services: Services) -> None:
         self._services = services
@@ -117,7 +123,7 @@ class DeletionOperations:
         """Delete up to DELETED_MAX files and versions. Entries with the same key take effect in their order."""
         await self._services.buckets.find(call.bucket)
         wanted = await call.document(self._services, "Delete")
-        entries = [_Entry(self._services, call, one) for one in wanted.all("Object")]
+        entries = [_Entry(self._services, call, one, number) for number, one in enumerate(wanted.all("Object"))]
         is_quiet = wanted.flag("Quiet")
         if not 0 < len(entries) <= DELETED_MAX:
             raise S3Error("MalformedXML", f"name 1 to {DELETED_MAX} objects")
@@ -139,7 +145,9 @@ class _Deletion:
         self._version_id = version_id
         self._bypasses = self._is_versioned = False
 
-    async def plan(self, wanted: DeleteCondition, request: RequestKey | None = None) -> Write | Removal:
+    async def plan(
+        self, wanted: DeleteCondition, request: RequestKey | None = None, retry_id: bytes = b""
+    ) -> Write | Removal:
         """Return what the gateway has to do. Pass an error to `result_of`, too."""
         call = self._call
         name = self._name
@@ -147,7 +155,8 @@ class _Deletion:
         recheck = call.access.permit.recheck
         actor = call.access.actor
         if version_id is None:
-            return Write(name, await self._condition(wanted), request, marks_missing=True, recheck=recheck, actor=actor)
+            condition = await self._condition(wanted)
+            return Write(name, condition, request, marks_missing=True, recheck=recheck, actor=actor, retry_id=retry_id)
         self._bypasses = await bypasses_governance(call.access.on_version(version_id), name, call.headers)
         if self._bypasses:
             # So that the permit repeats this check, too.
@@ -163,6 +172,9 @@ class _Deletion:
             return wanted.only(await self._services.gateway.newest(self._name, self._version_id))
         except NotFound as error:
             if self._version_id is None and _says_no_file(error):
+                if wanted.condition is not None and wanted.condition.if_match is not None:
+                    # The gateway recognizes a retry. It must not delete a file that has been written since this read.
+                    return replace(wanted.condition, upload_id=_NO_WRITE)
                 await self._services.gateway.resend_event(Write(self._name, actor=self._call.access.actor), None)
             raise
         except VersionIsMarker as error:
@@ -176,6 +188,8 @@ class _Deletion:
         if version_id is None:
             if isinstance(outcome, DynafsError) and not _says_no_file(outcome):
                 raise outcome
+            if isinstance(outcome, PreconditionFailed) and outcome.evidence["field"] == "If-Match":
+                raise NotFound("file", str(name))
             subject.deleted.append(str(name))
             return Deleted() if isinstance(outcome, DynafsError) else Deleted(outcome.version_id, outcome.is_marker)
         if isinstance(outcome, DynafsError):
@@ -202,10 +216,11 @@ class _Entry:
     kind, report: the name and the contents of the XML element that reports its outcome.
     """
 
-    def __init__(self, services: Services, call: S3Call, element: Element) -> None:
+    def __init__(self, services: Services, call: S3Call, element: Element, number: int) -> None:
         self._services = services
         self._call = call
         self._element = element
+        self._number = number
         self.path = element.get("Key") or ""
         self.version_id = element.get("VersionId") or None
         self._deletion: _Deletion | None = None
@@ -222,7 +237,14 @@ class _Entry:
         name = FileName.parse(call.bucket, self.path)
         wanted = DeleteCondition.by_element(element)
         self._deletion = _Deletion(services, call, name, version_id)
-        return await self._deletion.plan(wanted)
+        return await self._deletion.plan(wanted, retry_id=self._retry_id(wanted))
+
+    def _retry_id(self, wanted: DeleteCondition) -> bytes:
+        """Return what identifies this entry in an SDK's retries. An idempotency key would triple its writes."""
+        request = retry_key_of(self._call, wanted.condition)
+        if request is None:
+            return b""
+        return blake3(f"{request.id} {self._number}".encode()).digest(_RETRY_ID_SIZE_BYTES)
 
     def end(self, outcome: Version | DynafsError) -> None:
         if self._deletion is None:
