@@ -106,7 +106,7 @@ def _lost_part(settings: Settings) -> str:
     if identity is None and has_index:
         return (
             f"{data} is empty although {home} has an index, and no other node has its chunks; mount its disk, or save "
-            f"the small objects with `dynafs storage export` and empty {home}"
+            f"the small objects with `dynafs storage export` and move {home / 'index'} away"
         )
     if identity is None or (not has_index and _is_first_start_unfinished(data, home, identity)):
         return ""

@@ -36,11 +36,11 @@ def check_first_start(data: Path, index_home: Path | None = None, *, issues_cert
     index_home: the directory that will contain `index/`.
     issues_certificate: the node will write its own TLS certificate.
     """
-    if not _was_used(data):
+    if not was_used(data):
         check_absent(data, *_REPLACED)
         if issues_certificate and not is_our_certificate(data / directory.CERTIFICATE_FILE):
             check_absent(data, directory.CERTIFICATE_FILE)
-        if index_home and not _was_used(index_home):
+        if index_home and not was_used(index_home):
             check_absent(index_home, *_REPLACED)
 
 
@@ -59,7 +59,7 @@ def is_our_certificate(path: Path, *, default: bool = False) -> bool:
     return default
 
 
-def _was_used(home: Path) -> bool:
+def was_used(home: Path) -> bool:
     """Return whether a node has used a directory, even if its identity has been removed since."""
     # Each list is proof of use if all its files exist.
     signs = ([directory.IDENTITY_FILE], [directory.OWNER_FILE], [directory.LOCK_FILE, directory.KEY_FILE])

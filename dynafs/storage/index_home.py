@@ -10,7 +10,7 @@ commit that the data directory has recorded as confirmed. `has_index_of` accepts
 
 A start has three steps, of which the first two change nothing:
 
-1. `check_directories` refuses missing mounts, wrong permissions and other programs' data.
+1. `check_directories` refuses missing mounts, wrong permissions, other programs' data and nested nodes.
 2. `check_index_home` refuses another node's index, and settings that point away from this node's index.
 3. `SplitDirectory` opens a separate home. If it is not paired, the first of these cases applies, and then it is paired:
    - The data directory is empty. Its disk counts as lost, and the index is moved into an `aside-*` folder.
@@ -35,6 +35,7 @@ from pathlib import Path
 import msgspec
 
 from dynafs.config import Settings
+from dynafs.config.endpoint import MANAGED_FOLDER
 from dynafs.config.obstacles import obstacle_of
 from dynafs.config.path_checks import exists
 from dynafs.config.writing_commands import writing_json
@@ -56,13 +57,14 @@ from dynafs.storage.directory import (
     sync_directory,
     write_durably,
 )
-from dynafs.storage.first_start import check_first_start
+from dynafs.storage.first_start import check_first_start, was_used
 from dynafs.storage.foreign_parts import check_index_name
 from dynafs.storage.held_index import restore_held_index
 from dynafs.storage.index.index_files import data_files
 from dynafs.storage.index.read_only_index import confirmed_position
 from dynafs.storage.index_asides import bring_back, contains_position, displaced_indexes, move_aside
 from dynafs.storage.mounts import check_mounts
+from dynafs.storage.nesting import check_not_nested
 from dynafs.storage.other_stores import check_no_other_store
 
 #: 0.1.0 would take a directory without `index/` for one that has lost it.
@@ -169,6 +171,9 @@ def check_directories(settings: Settings) -> None:
     for home in dict.fromkeys((data, index_home_of(settings))):
         check_no_other_store(home)
         check_access(home)
+    # The nodes of a machine are nested by design. Its supervisor has checked the disks before it set them up.
+    if not (was_used(data) or (settings.node.machine and exists(data / MANAGED_FOLDER))):
+        check_not_nested(data, index_home_of(settings))
     check_first_start(data, index_home_of(settings), issues_certificate=settings.http.has_own_authority)
 
 

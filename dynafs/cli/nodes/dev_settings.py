@@ -16,6 +16,7 @@ from dynafs.errors.counts import counted
 from dynafs.ring.names import PORT_MAX, excerpt
 from dynafs.storage.directory import PRIVATE_DIRECTORY, is_in_use, write_durably
 from dynafs.storage.first_start import check_absent, check_first_start
+from dynafs.storage.nesting import check_not_nested
 
 #: Peers listen this far above their node's HTTP port.
 PEER_PORT_OFFSET = 500
@@ -148,10 +149,11 @@ def _check_unused(numbers: Iterable[int], data: Path) -> None:
 
 
 def _check_new(numbers: Iterable[int], data: Path) -> None:
-    """Raise StoreRefused if new nodes would replace somebody's files."""
+    """Raise StoreRefused if new nodes would replace somebody's files, or lie inside another node."""
     for number in numbers:
         check_absent(data, f"n{number}.toml")
         check_first_start(data / f"n{number}")
+        check_not_nested(data / f"n{number}")
 
 
 def ports_of(number: int, plan: DevPlan) -> tuple[int, ...]:

@@ -197,7 +197,8 @@ class Directories:
         if index_dir and data_files(Path(index_dir, node, "index")):
             raise StoreRefused(
                 f"all data directories are empty, but {index_dir} has the index of {node}; mount their disks. If "
-                f"they are lost, see `dynafs join-token --replace`, or empty {index_dir} to begin a new cluster"
+                "they are lost, see `dynafs join-token --replace`, or move the folders of this machine's nodes out of "
+                f"{index_dir} to begin a new cluster"
             )
 
     def _check(self, found: dict[Path, Finding]) -> None:

@@ -20,6 +20,7 @@ from dynafs.ring.transition import RingState
 from dynafs.storage.directory import INIT_FILE, SETTINGS_FILE, name_in
 from dynafs.storage.first_start import check_first_start
 from dynafs.storage.mounts import check_mounts
+from dynafs.storage.nesting import check_not_nested
 from dynafs.storage.other_stores import check_no_other_store
 
 ANSWER_S_MAX = 15.0
@@ -54,6 +55,8 @@ def look_at(path: Path, storage: StorageSettings) -> Finding:
     check_no_other_store(path)
     check_first_start(path)
     node = name_in(path) or ManagedDirectory(path).kept().get("node", {}).get("name", "")
+    if not node:
+        check_not_nested(path)
     existing = next(one for one in (path, *path.parents) if exists(one))
     device = existing.stat().st_dev
     return Finding(
