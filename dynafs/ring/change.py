@@ -92,8 +92,13 @@ class Change:
 def changed(members: tuple[Member, ...], changes: Iterable[Change]) -> tuple[Member, ...]:
     """Return the members after all changes, sorted by name. Raises RequestInvalid, ChangeRefused."""
     found = {member.node: member for member in members}
+    present = set(found)
     for change in changes:
         if change.kind not in ("copies", "code"):
+            if change.newcomer in found and change.newcomer not in present:
+                raise ChangeRefused(str(change), f"{change.newcomer} is already staged to join")
+            if change.kind != "join" and change.node in present and change.node not in found:
+                raise ChangeRefused(str(change), f"{change.node} is already staged to leave")
             _apply(found, change)
     return tuple(found[node] for node in sorted(found))
 

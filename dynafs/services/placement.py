@@ -131,6 +131,7 @@ class PlacementServices(HealingServices):
             self.trust,
             lambda: self.addresses,
             Weigher(self.cluster, self.surveyor, self.newcomers),
+            {member.node: member.zone for member in self.settings.cluster.members},
         )
         self.local_nodes = LocalNodes(self.cluster, self.consensus, self.ring_changes, self.trust, self.status, store)
         self.recovery = RingRecovery(

@@ -83,6 +83,9 @@ class NodeTrust:
 
     def key_of(self, newcomer: str) -> bytes:
         """Return the key that a node presented, none if it has not connected yet."""
+        refused = self._keys.refused.get(newcomer)
+        if refused and not self._keys.problem(newcomer, refused):
+            return refused  # it was trusted since its last attempt
         return self._keys.accepted.get(newcomer, NO_KEY)
 
     @property

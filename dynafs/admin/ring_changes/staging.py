@@ -38,10 +38,12 @@ class RingChanges:
         trust: NodeTrust,
         addresses: Callable[[], Mapping[str, str]],
         weigher: Weigher,
+        listed_zones: Mapping[str, str],
     ) -> None:
         """Keep the components that staging and committing need.
 
         addresses: returns each member's address as HOST:PORT.
+        listed_zones: the zone of each node in `cluster.members`.
         """
         self._cluster = cluster
         self._consensus = consensus
@@ -51,6 +53,7 @@ class RingChanges:
         self._trust = trust
         self._addresses = addresses
         self.weigher = weigher
+        self._listed_zones = listed_zones
 
     def completed(self, change: Change) -> list[Change]:
         """Return a change with what its newcomer reports about itself; for the join of a machine, one for each node."""
@@ -66,13 +69,29 @@ class RingChanges:
         if newcomer := change.newcomer:
             change = replace(change, key=self._trust.key_of(newcomer))
         if newcomer and (kin := self._newcomers.kin(newcomer)):
-            zone = change.zone if change.zone is not None or change.kind != "join" else kin.info.zone or None
             address = change.address or kin.address
-            change = replace(change, address=address, zone=zone, machine=kin.info.machine, disk=kin.info.disk)
+            change = replace(change, address=address, machine=kin.info.machine, disk=kin.info.disk)
+        if change.kind == "join" and change.zone is None:
+            change = replace(change, zone=self._zone_of(change.node))
         change.check()
+        self._check_key(change)
         if newcomer and not change.address and newcomer not in self._addresses():
-            raise ChangeRefused(str(change), self._trust.why_refused(newcomer) or self._why_unknown(newcomer))
+            raise ChangeRefused(str(change), self._why_unknown(newcomer))
         return change
+
+    def _zone_of(self, newcomer: str) -> str | None:
+        """Return the zone that a node announces. An initial member usually has its zone in `cluster.members` alone."""
+        kin = self._newcomers.kin(newcomer)
+        announced = (kin.info.zone or None) if kin else None
+        return self._listed_zones.get(newcomer, announced) if announced in (None, "default") else announced
+
+    def _check_key(self, change: Change) -> None:
+        """Raise ChangeRefused if the newcomer runs, but cannot connect because its key is refused."""
+        newcomer = change.newcomer
+        if not newcomer or newcomer in self._cluster.view.nodes or self._cluster.is_up(newcomer):
+            return
+        if reason := self._trust.why_refused(newcomer):
+            raise ChangeRefused(str(change), reason)
 
     def _why_unknown(self, newcomer: str) -> str:
         first = "start it first"
@@ -112,6 +131,8 @@ class RingChanges:
         await self._maintenance.check_changes(state.staged, plan)
         newcomers = [node for node in plan.after.zones if node not in plan.before.zones]
         if newcomers and (gaps := await self._surveyor.find_gaps(newcomers)):
+            for change in state.staged:
+                self._check_key(change)
             raise NodesApart("; ".join(gaps) + ": start them, or look at the addresses; nothing was changed", gaps=gaps)
         # A node may have been staged before it ran, or through a version that knows no disks.
         reports = await self._surveyor.ask(among=[node for node in plan.after.zones if self._cluster.is_up(node)])

@@ -42,7 +42,7 @@ class Weigher:
         if not unweighed:
             return list(changes)
         members = _staged_members(state)
-        by_name = {one.node: one for one in (*members, *changed(members, changes))}
+        by_name = {one.node: one for one in (*members, *changed(state.newest.members, (*state.staged, *changes)))}
         expected = [one for one in unweighed if must_answer or self._is_running(one.newcomer)]
         await self._newcomers.reach({one.newcomer: one.address for one in expected}, CONNECT_MAX_S)
         gaps = [f"{one.newcomer} does not answer" for one in unweighed if not self._cluster.is_up(one.newcomer)]
