@@ -11,7 +11,7 @@ from dynafs.admin.survey.node_status import NodeReport
 from dynafs.admin.survey.remedies import named_buckets
 from dynafs.api.operating.ring import PlannedLoss, PlannedNode, PlannedQuorum, PlannedTransfer, RingPlan
 from dynafs.background.rebalance.policy_survey import PolicySurvey
-from dynafs.errors.names import by_name, name_list
+from dynafs.errors.names import by_name, in_order, name_list
 from dynafs.membership.cluster import Cluster
 from dynafs.ring.fragments import SLOTS
 from dynafs.ring.node_keys import fingerprint
@@ -39,7 +39,9 @@ def plan_report(
     nodes = _planned_nodes(plan, size)
     coding = planned_code(plan, reports) if plan.after.holders else None
     short = shortages(plan, reports)
+    down = _down_members(plan, reports) if state.staged else []
     warnings = [
+        *([_down_warning(down)] if down else []),
         *losses,
         *copies_warnings(plan),
         *plan.warnings,
@@ -69,6 +71,21 @@ def plan_report(
         list(quorums),
         coding,
         short,
+        down,
+    )
+
+
+def _down_members(plan: Plan, reports: Mapping[str, NodeReport]) -> list[str]:
+    """Return the members that do not answer, and that are to store replicas or fragments."""
+    silent = [node for node, one in reports.items() if one.problem and node in plan.before.zones]
+    return in_order(node for node in silent if plan.after.loads.get(node) or plan.after.slot_loads[node])
+
+
+def _down_warning(down: Sequence[str]) -> str:
+    verb, them = ("is", "it") if len(down) == 1 else ("are", "them")
+    return (
+        f"the plan relies on {name_list(down)}, which {verb} down, so the change may wait, or end with replicas "
+        f"missing; start {them} before you commit, or see `dynafs status`"
     )
 
 

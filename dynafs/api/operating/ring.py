@@ -277,6 +277,8 @@ class RingPlan(ResultWithKeys, frozen=True):
     coding: null unless the ring has or gets fragments.
     shortages: the disks without room for what they gain, which also appear in `warnings`. If there are any, only a
         forced commit is accepted.
+    down: the members that do not answer, but have a share after the change. If there are any, the first of `warnings`
+        names them. `losses` and `coding` assume that they are back.
     """
 
     seen_by: str
@@ -301,6 +303,7 @@ class RingPlan(ResultWithKeys, frozen=True):
     quorums: list[PlannedQuorum] = []
     coding: PlannedCode | None = None
     shortages: list[str] = []
+    down: list[str] = []
 
 
 class TransferProgress(Result, frozen=True):

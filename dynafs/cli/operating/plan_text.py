@@ -119,6 +119,9 @@ def _figures(some: Sequence[PlannedNode], nodes: Sequence[PlannedNode]) -> Row:
 
 
 def _print_risks(found: RingPlan) -> None:
+    warnings = list(found.warnings)
+    if found.down:
+        warn(warnings.pop(0))
     if found.n == 1:
         # Every other risk follows from this one, or is small beside it.
         is_short = sum(node.after > 0 for node in found.nodes) < COPIES_ADVISED
@@ -134,11 +137,11 @@ def _print_risks(found: RingPlan) -> None:
     if found.coding:
         print_planned_code(found.coding)
     losses = list(_loss_warnings(found))
-    for warning in (*found.warnings, *losses):
+    for warning in (*warnings, *losses):
         if warning not in found.shortages:
             warn(warning)
     _print_shortages(found.shortages)
-    if not losses and not found.coding:
+    if not (losses or found.coding or found.down):
         say(f"risk: all data keeps at least {counted(found.w, 'replica')} if any one node or zone is lost")
 
 
