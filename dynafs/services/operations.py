@@ -36,6 +36,7 @@ from dynafs.admin.survey.handover import HandoverCheck
 from dynafs.admin.survey.health_metrics import HealthMetrics
 from dynafs.admin.survey.node_health import Directory, HealthSurvey, MoreNodes, OwnHealth, Survey, assertion_problems
 from dynafs.admin.survey.node_reports import ActivitySurvey, AuditSurvey, KeyUsage, NodeJobs
+from dynafs.admin.survey.own_place import OwnPlace
 from dynafs.admin.targets.target_control import TargetControl
 from dynafs.admin.targets.target_sealing import TargetSealing
 from dynafs.admin.tracing.collectors import TraceCollectors
@@ -132,6 +133,7 @@ class OperationServices(PlacementServices):
         self._serve(self._losses)
         # These wake the disk anyway, and would not miss a removed file that is still open.
         self.scrubber.job.on_begin = self.walker.job.on_begin = self._losses.check_soon
+        place = OwnPlace(self.settings, self._neighbours) if self._ground.directories else None
         own = OwnHealth(
             self._store,
             self.jobs,
@@ -154,9 +156,7 @@ class OperationServices(PlacementServices):
             former_keys=lambda: self.former_keys,
             is_provisioning=lambda: self.status.is_provisioning,
             has_lost_writes=lambda: self.lost_writes.is_open,
-            handover=HandoverCheck(
-                self.cluster, self._store, self.clock, self.jobs, self.disk, self.register, self._data_path()
-            ),
+            handover=HandoverCheck(self.cluster, self._store, self.clock, self.jobs, self.disk, self.register, place),
         )
         self.health = HealthSurvey(self.cluster, self.clock, self.surveyor, self.inspector, own)
         self.former_members = FormerMembers(
@@ -305,6 +305,11 @@ class OperationServices(PlacementServices):
 
     def _data_path(self) -> str:
         return sendable(str(Path(self.settings.node.data_dir).absolute()))
+
+    def _neighbours(self) -> list[str]:
+        found = self._directories()
+        own = found.pop(self.cluster.me)
+        return [node for node, one in found.items() if one.path == own.path]
 
     def _directories(self) -> dict[str, Directory]:
         own = Directory(self._data_path())

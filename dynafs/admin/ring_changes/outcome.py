@@ -4,14 +4,15 @@ Problem: "no change in progress" also holds after a commit that was declined, re
 while a new replica is missing, and a census cannot miss an object whose only record is on the node that has left.
 
 Rule: the all-clear is the word of the former member itself, read from its index now (`survey.handover`). It counts
-only if that node runs on the disk that it had as a member, and while every member is intact. A node that does not
-answer never gets it. Nothing is stored, so no verdict outlives its evidence.
+only if that node runs on the disk that it had as a member, if its directory holds no other node, and while every member
+is intact. A node that does not answer never gets it. Nothing is stored, so no verdict outlives its evidence.
 """
 
 from collections.abc import Mapping, Sequence
 from pathlib import PurePath
 
 from dynafs.admin.joining.newcomers import Newcomers
+from dynafs.admin.survey.handover import Handover
 from dynafs.admin.survey.node_health import HealthSurvey, NodeHealth
 from dynafs.admin.survey.node_status import NodeReport, StatusSurvey
 from dynafs.api.operating.ring import FormerMember, LastChange
@@ -117,7 +118,19 @@ def _verdict(
         return FormerMember(node, "needed", "it is staged to join again")
     if any(one.status.version > view.version for one in reports.values()):
         return FormerMember(node, "unknown", "other nodes have a newer ring; ask again")
-    return FormerMember(node, "handed_over", can_be_erased=True, path=health.handover.path)
+    return _directory_verdict(node, health.handover)
+
+
+def _directory_verdict(node: str, handover: Handover) -> FormerMember:
+    """Return the verdict on a node whose own data is no longer needed."""
+    if not handover.host:
+        reason = "its release cannot tell whether its directory contains another node; upgrade it and ask again"
+        return FormerMember(node, "unknown", reason)
+    if handover.obstacle:
+        return FormerMember(node, "needed", f"on host {handover.host}, {handover.obstacle}, and ask again")
+    return FormerMember(
+        node, "handed_over", can_be_erased=True, path=handover.path, host=handover.host, address=handover.address
+    )
 
 
 def _member_obstacle(view: RingView, reports: Mapping[str, NodeReport], healths: Mapping[str, NodeHealth]) -> str:
@@ -135,7 +148,7 @@ def _may_lack_writes(health: NodeHealth) -> bool:
 def _own_obstacle(view: RingView, node: str, report: NodeReport, health: NodeHealth) -> str:
     """Return why a former member cannot finish, or why its empty index proves nothing."""
     assert health.handover is not None
-    if health.handover.obstacle:
+    if health.handover.obstacle and not health.handover.is_done:
         return f"it still holds data, and {health.handover.obstacle}; see `dynafs jobs` at {node}, and ask again"
     if not health.handover.is_done:
         return ""

@@ -10,6 +10,7 @@ import math
 
 import msgspec
 
+from dynafs.admin.survey.own_place import OwnPlace
 from dynafs.background.repair.upload_lookup import UploadLookup
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership import DiskHistory, RingRegister
@@ -29,15 +30,19 @@ class Handover(msgspec.Struct, frozen=True):
     """How far a node outside the ring is with handing over its data.
 
     is_done: the node holds nothing that is in use.
-    obstacle: why it makes no progress, or empty while it does.
+    obstacle: why it makes no progress, or once it is done, why its directory must stay. Otherwise empty.
     path: its data directory.
     is_members_disk: that directory is known to be the one that it had as a member.
+    host: its host name. It is empty from 1.0.0rc1, which does not search its directory for other nodes.
+    address: where its peers reach it.
     """
 
     is_done: bool = False
     obstacle: str = ""
     path: str = ""
     is_members_disk: bool = False
+    host: str = ""
+    address: str = ""
 
 
 class HandoverCheck:
@@ -51,11 +56,11 @@ class HandoverCheck:
         jobs: JobRegistry,
         disk: DiskHistory,
         register: RingRegister,
-        path: str,
+        place: OwnPlace | None,
     ) -> None:
         self._disk = disk
         self._register = register
-        self._path = path
+        self._place = place
         self._cluster = cluster
         self._store = store
         self._now_s = clock.monotonic_s
@@ -71,7 +76,10 @@ class HandoverCheck:
         """Return how far the handover is. Raises StoreError."""
         if (left := await self._first_left()) is not None:
             return Handover(obstacle=self._keep_going(left))
-        return Handover(is_done=True, path=self._path, is_members_disk=self._is_members_disk())
+        if self._place is None:  # a simulated node has no directory
+            return Handover(is_done=True)
+        place = await self._place.look()
+        return Handover(is_done=True, is_members_disk=self._is_members_disk(), **place._asdict())
 
     def _is_members_disk(self) -> bool:
         """Return whether this is the node's first disk, or one that has taken part in its join or removal.

@@ -339,9 +339,12 @@ class FormerMember(Result, frozen=True):
     """A node that has left the ring, or whose join was cancelled.
 
     state: "handing_over", "handed_over", "needed" or "unknown".
-    can_be_erased: true only if it has just reported that all its data has its replicas on the members.
+    can_be_erased: true only if it has just reported that all its data has its replicas on the members, and that
+        its directory contains no node that is still needed.
     path: its data directory, if it can be erased.
     reason: why it cannot be erased, if that is so.
+    host: the name of the machine or container that `path` is on, if it can be erased.
+    address: its peer address, which distinguishes hosts of the same name, if it can be erased.
     """
 
     node: str
@@ -349,6 +352,8 @@ class FormerMember(Result, frozen=True):
     reason: str = ""
     can_be_erased: bool = False
     path: str = ""
+    host: str = ""
+    address: str = ""
 
 
 class RingTransfers(Result, frozen=True):

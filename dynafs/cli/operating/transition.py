@@ -5,6 +5,7 @@ import sys
 from typing import Annotated
 
 import typer
+from msgspec.structs import replace
 
 from dynafs.api.operating.nodes import Throttle
 from dynafs.api.operating.ring import FormerMember, RingTransfers, TransferProgress
@@ -121,9 +122,19 @@ def transfers(
             found = await _wait(client, found, is_quiet=connection.as_json)
         if wait or wait_converted:
             found = await _wait_handed_over(client, found)
-        return await _wait_converted(client, found, is_quiet=connection.as_json) if wait_converted else found
+        if wait_converted:
+            found = await _wait_converted(client, found, is_quiet=connection.as_json)
+        return replace(found, former_members=[_checked(one, found.seen_by) for one in found.former_members])
 
     connection.report(work, _print_transfers)
+
+
+def _checked(one: FormerMember, seen_by: str) -> FormerMember:
+    """Withdraw an all-clear from 1.0.0rc1, which names no host, and whose directory may contain another node."""
+    if one.host or not one.can_be_erased:
+        return one
+    reason = f"the release of {seen_by} cannot tell which directory is safe to delete; upgrade {seen_by} and ask again"
+    return FormerMember(one.node, "unknown", reason)
 
 
 async def _wait(client: DynafsClient, found: RingTransfers, *, is_quiet: bool) -> RingTransfers:
@@ -226,6 +237,7 @@ def _some(changes: list[str]) -> str:
 def _print_verdict(one: FormerMember) -> None:
     if one.can_be_erased:
         out.say(f"{one.node} has left the ring, and all its data has its replicas elsewhere")
-        out.say(f"{one.node} can be stopped, and its data directory can be erased: {one.path}")
+        place = f"on host {one.host} ({one.address}): {one.path}"
+        out.say(f"{one.node} can be stopped, and its data directory can be erased {place}")
     else:
         out.say(f"{one.node} is outside the ring, but keep its disk: {one.reason}")

@@ -3,10 +3,12 @@
 import json
 import random
 import shutil
+import socket
 
 import pytest
 
 from tests.membership.test_introduction import newcomer
+from tests.support.local_cluster import LocalCluster
 from tests.support.lost_nodes import change_ring, request, run, trust_as_advised, wait_for
 from tests.support.waiting import until
 
@@ -174,3 +176,51 @@ async def test_the_all_clear_waits_while_a_member_has_lost_writes(make_cluster):
 
     (cluster.path / "n2" / "lost-writes").unlink()
     await wait_for(cluster, "ring transfers", "n3 can be stopped")
+
+
+@pytest.mark.everyday
+async def test_the_all_clear_names_the_host_of_the_removed_node(pair):
+    await change_ring(pair, "leave n2")
+    host, address = socket.gethostname(), f"127.0.0.1:{pair.peer_ports['n2']}"
+    assert f"erased on host {host} ({address}): {pair.path / 'n2'}" in await verdict(pair, erasable=["n2"])
+    (found,) = json.loads(await run(pair, "ring transfers --json"))["former_members"]
+    assert (found["host"], found["address"]) == (host, address)
+
+
+@pytest.mark.everyday
+async def test_no_directory_is_cleared_that_contains_the_last_member(pair):
+    await pair.stop("n1")
+    inner = (pair.path / "n1").rename(pair.path / "n2" / "2")
+    await pair.start("n1", node={"data_dir": str(inner)})
+    await change_ring(pair, "leave n2")
+    for at in ("n1", "n2"):
+        assert f"contains node n1 in {inner}" in await verdict(pair, at)
+
+
+async def test_a_stopped_node_of_another_cluster_withholds_the_all_clear_until_it_is_moved(pair, tmp_path):
+    other = LocalCluster(tmp_path / "other", count=1, n=1, r=1, w=1, storage={"index_dir": str(tmp_path / "ssd")})
+    await other.start()
+    await other.stop()
+    await change_ring(pair, "leave n2")
+    inner = pair.path / "n2" / ".disks" / "old" / "2"
+    inner.parent.mkdir(parents=True)
+    for part in (other.path / "n1", tmp_path / "ssd"):
+        part.rename(inner)
+        assert str(inner) in await verdict(pair)
+        inner.rename(part)
+        inner.symlink_to(part)
+        assert str(inner) in await verdict(pair)
+        inner.unlink()
+    await verdict(pair, erasable=["n2"])
+
+
+async def test_its_own_index_and_harmless_links_do_not_withhold_the_all_clear(make_cluster):
+    cluster = make_cluster(count=2, n=1, r=1, w=1)
+    data = cluster.path / "n2"
+    await cluster.launch("n2", storage={"index_dir": str(data / "ssd")})
+    await cluster.start("n1")
+    await set_job(cluster, "n2", "checkpoint", "start")
+    for name, target in {"itself": ".", "up": "..", "broken": "nowhere", "loop": "loop"}.items():
+        (data / name).symlink_to(target)
+    await change_ring(cluster, "leave n2")
+    await verdict(cluster, erasable=["n2"])
