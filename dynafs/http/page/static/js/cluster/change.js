@@ -8,6 +8,7 @@ import { icon } from "../icons.js";
 import { ask, confirmByTyping, note, noteFailure } from "../notes.js";
 import { go } from "../router.js";
 import { asSentence, plannedCode } from "./coding.js";
+import { withCode } from "./health.js";
 import { waitingNames } from "./machines.js";
 import { ringPicture, zonesOf } from "./ring.js";
 
@@ -66,7 +67,7 @@ function stageSection(status, plan, draw) {
     h("p", { class: "row" }, copiesInWords(plan), h("button", { onclick: () => raiseCopies(plan, draw) }, "More replicas…")),
     h("p", { class: "row" }, codeInWords(plan), h("button", { onclick: () => stage({ kind: "code", code: code ? "off" : "4+2" }, draw) }, code ? (plan.coding.code_before ? "Turn the code off" : "Leave it off") : "Use code 4+2")),
     h("p", { class: "row" }, weightsInWords(status), h("button", { onclick: () => stage({ kind: "weights" }, draw) }, "Follow disk sizes")),
-    former.map((node) => h("p", { class: "row" }, h("span", {}, `${node} has left. Keep its disk until `, h("code", {}, "dynafs ring transfers"), " says that it can be erased."), h("button", { onclick: () => stage({ kind: "join", node }, draw) }, `Add ${node} again`))),
+    former.map((node) => h("p", { class: "row" }, h("span", {}, `${node} has left. Keep its disk until `, h("a", { href: "/ui/cluster" }, "the cluster page"), " says that it can be erased."), h("button", { onclick: () => stage({ kind: "join", node }, draw) }, `Add ${node} again`))),
     joins.length > 0 ? h("p", { class: "row" }, joins) : h("p", { class: "soft" }, "To add a node, run ", h("code", {}, "dynafs join-token"), " on a member and ", h("code", {}, "dynafs serve --data DIR --join TOKEN"), " on the new machine. It then appears here."),
   );
 }
@@ -135,6 +136,8 @@ function planSection(status, plan) {
     const rows = nodes.map((/** @type {PlannedNode} */ one) => ({ ...states.get(one.node), ...one, state: "UN", partitions: one[when], bytes: 0 }));
     return ringPicture(rows, [], String(nodes.length), below, zonesOf(plan.nodes));
   };
+  // The reassuring ones count replicas on the members that are down.
+  const losses = lossesInWords(plan.losses).filter(({ isGrave }) => isGrave || !plan.down?.length);
   return h(
     "section",
     {},
@@ -144,8 +147,8 @@ function planSection(status, plan) {
     plan.coding && plannedCode(plan.coding),
     plan.quorums.length > 0 && h("p", {}, `Replicas go from ${plan.n_before} to ${plan.n} and cannot be lowered again.`),
     plan.quorums.map((/** @type {any} */ one) => h("p", {}, quorumInWords(one))),
-    plan.warnings.map((/** @type {string} */ text) => h("p", { class: "attention" }, asSentence(text))),
-    !plan.coding && h("ul", { class: "losses" }, lossesInWords(plan.losses).map(({ text, isGrave }) => h("li", { class: isGrave ? "attention" : "" }, icon(isGrave ? "warning" : "check"), text))),
+    plan.warnings.map((/** @type {string} */ text) => h("p", { class: "attention" }, withCode(asSentence(text)))),
+    !plan.coding && h("ul", { class: "losses" }, losses.map(({ text, isGrave }) => h("li", { class: isGrave ? "attention" : "" }, icon(isGrave ? "warning" : "check"), text))),
   );
 }
 

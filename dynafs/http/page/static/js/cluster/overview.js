@@ -12,6 +12,7 @@ import { censusReader, health } from "./health.js";
 import { progressInWords } from "./jobs.js";
 import { firstTitle, machineRows, pathOf, waitingNames } from "./machines.js";
 import { reclaimButton } from "./reclaim.js";
+import { hasRemoved, removedSection } from "./removed.js";
 import { ringPicture } from "./ring.js";
 import { spaceKey, spaceSection } from "./space.js";
 
@@ -38,10 +39,19 @@ export function showCluster({ view, signal }) {
       // During an upgrade, an older node may get this request.
       measured(spaceKey(verdict), () => call("GET", "/v1/space", { signal }).catch(() => null)),
     ]);
-    redraw(body, health(verdict), nodesSection(status, transfers), disksSection(verdict), moving(status, transfers), status.coding && codeSection(status.coding), copying(status), upkeep(status, verdict), spaceSection(status, space, reclaimButton(signal, draw)), hintsSection(hints), censusSection(census), historySection(rings));
-    return verdict.background.length > 0;
+    const isAfterRemoval = status.step === "stable" && hasRemoved(status, rings);
+    const { former_members: former = [] } = isAfterRemoval ? await call("GET", "/v1/ring/transfers", { signal }).catch(() => ({})) : {};
+    const isAnswered = former.length > 0 && verdict.next_step.startsWith("run `dynafs ring transfers --wait` to learn");
+    redraw(body, health(isAnswered ? { ...verdict, next_step: "see the removed nodes below" } : verdict), removedSection(former), nodesSection(status, transfers), disksSection(verdict), moving(status, transfers), status.coding && codeSection(status.coding), copying(status), upkeep(status, verdict), spaceSection(status, space, reclaimButton(signal, draw)), hintsSection(hints), censusSection(census), historySection(rings));
+    // No event reports a change on a removed node.
+    return verdict.background.length > 0 || former.some((/** @type {{state: string}} */ one) => one.state !== "unknown");
   };
-  follow(draw, { watch: "cluster" }, signal);
+  /** An all-clear must not stay on a page that can no longer confirm it. @param {unknown} error */
+  const withdraw = (error) => {
+    body.querySelector(".removed-nodes")?.remove();
+    throw error;
+  };
+  follow(() => draw().catch(withdraw), { watch: "cluster" }, signal);
 }
 
 /** @param {any} status @param {Incoming[]} incoming */

@@ -1,0 +1,28 @@
+/** The nodes that have left the ring, and whether their data directories can be erased. */
+
+import { h } from "../element.js";
+import { icon } from "../icons.js";
+import { withCode } from "./health.js";
+
+/** @typedef {{node: string, reason: string, can_be_erased: boolean, path: string, host?: string, address?: string}} FormerMember */
+
+/** @param {any} status @param {{rings: {changes: string[]}[]}} history @returns {boolean} whether there may be any to show */
+export function hasRemoved(status, { rings }) {
+  return Boolean(status.former?.length || rings.at(-1)?.changes.some((one) => one.endsWith(" left")));
+}
+
+/** @param {FormerMember[]} former */
+export function removedSection(former) {
+  return former.length ? h("section", { class: "removed-nodes" }, h("h2", {}, "Removed nodes"), h("ul", { class: "losses" }, former.map(verdictRow))) : null;
+}
+
+/** @param {FormerMember} one */
+function verdictRow({ node, reason, can_be_erased: canBeErased, path, host, address }) {
+  // During an upgrade, an older node may answer, whose all-clear has no host.
+  if (canBeErased && host) {
+    const place = [h("strong", {}, host), ` (${address}): `, h("code", {}, path)];
+    return h("li", {}, icon("check"), h("span", {}, `${node} can be stopped, and its data directory can be erased on host `, place));
+  }
+  const why = withCode(reason || "a node of an older release has answered; finish the upgrade");
+  return h("li", { class: "attention" }, icon("warning"), h("span", {}, `${node} is outside the ring, but keep its disk: `, why));
+}
