@@ -202,7 +202,7 @@ def test_states_follow_one_another() -> None:
     staged = moving.staging(Change("leave", "a"))
     assert [str(one) for one in staged.advanced().advanced().staged] == ["leave a"]
     assert staged.cleared().staged == ()
-    with pytest.raises(ChangeRefused, match="leave a: a is not a member"):
+    with pytest.raises(ChangeRefused, match="leave a: a is already staged to leave"):
         staged.staging(Change("leave", "a"))
     with pytest.raises(RingError, match="fixed"):
         first.moving_to(place(members("a", "b", "c"), 8, N, epoch=2))
