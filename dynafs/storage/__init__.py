@@ -22,7 +22,7 @@ The store uses the interface `Disk` (`disk`): `posix_disk` is the real one; the 
 Map:
 
 - The store and its disk: `store`, `commit_lane`, `disk`, `posix_disk`, `posix_root`, `activity`.
-- The data directory: `directory`, `index_home`, `access`, `mounts`, `other_stores`, `first_start`.
+- The data directory: `directory`, `index_home`, `access`, `mounts`, `other_stores`, `nesting`, `first_start`.
 - Records: `record_table`, `records`, `index`, `recent_rows`, `row_loader`, `dead_records`.
 - Writing chunks: `chunk_table`, `chunk_writes`, `chunk_batch`, `duplicates`, `segments`, `segment_writer`, `direct_io`.
 - Reading chunks: `chunk_reader`, `chunk_checksums`, `cached_read`, `prefetch`, `page_cache`.
