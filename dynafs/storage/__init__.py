@@ -29,7 +29,7 @@ Map:
 - Space: `watermarks`, `ballast`, `deleted_chunks`, `segment_table`, `segment_ledger`, `segment_rewrite`,
   `segment_samples`.
 - Crashes, rollbacks and losses: `recovery`, `progress`, `position_file`, `lost_files`, `checkpoints`, `offline_repair`,
-  `remains`, `loss_file`, `held_index`, `index_asides`, `foreign_parts`, `revocations`.
+  `remains`, `loss_file`, `held_index`, `index_asides`, `foreign_parts`, `revocations`, `segments_mark`.
 - Temporary files: `spool`, `sorter`.
 - System calls: `os_errors`, `failed_calls`, `listing`, `open_files`.
 
