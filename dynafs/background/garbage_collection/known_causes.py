@@ -41,7 +41,7 @@ class KnownCauses:
         self._store = store
         self._lost_writes = lost_writes
         if stored := store.fact(CAUSES_FACT):
-            self.now = decode_stored("causes of orphans", partial(msgspec.json.decode, type=Causes), stored)
+            self.now: Causes = decode_stored("causes of orphans", partial(msgspec.json.decode, type=Causes), stored)
         else:
             self.now = Causes(is_rebuilt=Gap.stored_in(store.fact(GAP_FACT)) is not Gap.NONE)
         self._counted_chunks = 0
