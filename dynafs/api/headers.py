@@ -43,3 +43,5 @@ FILE_ACLS = "X-Dynafs-File-Acls"
 PUBLIC_GRANTS = "X-Dynafs-Public-Grants"
 #: Beside it: whether everyone has `read` in the whole bucket. An ACL shows READ for `list` too.
 PUBLIC_READS = "X-Dynafs-Public-Reads"
+#: Beside it, unless it would be too long: those grants as a query string, such as `photos=get&photos/new/=get,list`.
+PUBLIC_SCOPES = "X-Dynafs-Public-Scopes"

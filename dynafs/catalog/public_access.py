@@ -37,8 +37,12 @@ class PublicAccess:
 
     async def has_any(self, bucket: str) -> bool:
         """Return whether everyone has a right in the bucket or in a folder, past the cache. Raises ReadQuorumLost."""
-        key = await self._everyone()
-        return bool(key.rights_in(bucket) or key.folders_in(bucket))
+        return bool(await self.grants(bucket))
+
+    async def grants(self, bucket: str) -> dict[str, tuple[BucketRight, ...]]:
+        """Return {scope: rights} of everyone in the bucket and its folders, past the cache. Raises ReadQuorumLost."""
+        grants = (await self._everyone()).grants
+        return {scope: held for scope, held in grants.items() if held and covers(scope.partition("/")[0], bucket)}
 
     async def _everyone(self) -> AccessKey:
         now_ms = self._clock.wall_ms()

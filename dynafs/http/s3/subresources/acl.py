@@ -4,11 +4,12 @@ Those of files count only in buckets that ask for it (`files.acls`), since many 
 """
 
 from collections.abc import Iterator, Mapping
+from urllib.parse import urlencode
 
 from aiohttp import web
 
 from dynafs.access import Action, BucketRight, Right
-from dynafs.api.headers import PUBLIC_GRANTS, PUBLIC_READS
+from dynafs.api.headers import PUBLIC_GRANTS, PUBLIC_READS, PUBLIC_SCOPES
 from dynafs.files import FileName
 from dynafs.files.acls import PRIVATE, PUBLIC_READ, Acl, acl_of
 from dynafs.files.version import ACL_FIELD
@@ -24,6 +25,8 @@ from dynafs.http.s3.versions import action_on, changed_in_place, version_field
 from dynafs.services import Services
 
 HEADER = "X-Amz-Acl"
+#: By default, nginx takes 4 kB for all headers of a response.
+SCOPES_SIZE_BYTES_MAX = 2048
 ALL_USERS = "http://acs.amazonaws.com/groups/global/AllUsers"
 #: A grant to one of these groups makes an ACL public, as on Amazon.
 _PUBLIC_GROUPS = (ALL_USERS, "http://acs.amazonaws.com/groups/global/AuthenticatedUsers")
@@ -56,7 +59,11 @@ class AclOperations:
         await self._services.buckets.find(call.bucket)
         rights = await self._services.public_access.rights(call.bucket)
         public = {PUBLIC_GRANTS: "true", PUBLIC_READS: "true" if Right.READ in rights else "false"}
-        headers = public if await self._services.public_access.has_any(call.bucket) else None
+        granted = await self._services.public_access.grants(call.bucket)
+        scopes = urlencode({scope: ",".join(held) for scope, held in granted.items()}, safe="/,*")
+        if len(scopes) <= SCOPES_SIZE_BYTES_MAX:
+            public[PUBLIC_SCOPES] = scopes
+        headers = public if granted else None
         grants = [grant for grant, right in (("READ", Right.LIST), ("WRITE", Right.WRITE)) if right in rights]
         return _acl(grants, headers)
 
