@@ -23,6 +23,8 @@ class Context(NamedTuple):
     now_s: Callable[[], float]
     #: the ACL public-read would open more on the target than on the source, or be refused
     withholds_public_read: bool = False
+    #: the target refuses that ACL, but copies that have it may keep it
+    keeps_public_read: bool = False
 
     @property
     def carries_acls(self) -> bool:

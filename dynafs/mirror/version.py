@@ -6,8 +6,8 @@ ledger, from which each later pass reports it again.
 
 from msgspec import UNSET, UnsetType
 
-from dynafs.files.acls import Acl
-from dynafs.mirror.acls import KEPT_PRIVATE, next_acl, wanted_acl
+from dynafs.files.acls import PUBLIC_READ, Acl
+from dynafs.mirror.acls import HAD_PUBLIC_FILES, KEPT_PRIVATE, next_acl, wanted_acl
 from dynafs.mirror.context import Context
 from dynafs.mirror.ledger import Origin, identity_of
 from dynafs.mirror.metadata import differences, may_be_stored_as
@@ -65,7 +65,7 @@ class Version:
             self._record(seen, ())
             return
         self._record(seen, None)
-        self._settle_acl()
+        self._settle_acl(None, seen, may_copy_again=False)
         if (found := self._read_unless_denied(wanted, seen)) is None:
             return
         is_exact = not self._settle(wanted, found, seen) and not any(updates(self._context, wanted, found))
@@ -89,7 +89,13 @@ class Version:
         wanted = read_attributes(self._source, original)
         if self._is_settled(known, seen := self._seen(wanted)):
             return True
-        self._settle_acl()
+        if not self._settle_acl(known, seen, may_copy_again=is_current and not self._context.has_history):
+            return False
+        return self._compare(known, wanted, seen, is_current=is_current)
+
+    def _compare(self, known: Origin | None, wanted: Attributes, seen: str, *, is_current: bool) -> bool:
+        """Read the copy and settle it. Return False if it is to be replaced."""
+        original = self._original
         is_unchanged = self._is_unchanged(known, seen)
         if (found := self._read_unless_denied(wanted, seen) if is_unchanged else self._read(wanted)) is None:
             return True
@@ -141,28 +147,49 @@ class Version:
         if not self._context.carries_acls:
             return ""
         if self._source.follows_acls and self._original.described:
-            return digest_of((self._original.described, self._context.withholds_public_read))
-        return "" if (acl := self._wanted_acl()) is None else digest_of(acl)
+            withholds = "blocked" if self._context.keeps_public_read else self._context.withholds_public_read
+            return digest_of((self._original.described, withholds))
+        acl = self._wanted_acl()
+        if acl == "" and self._context.keeps_public_read:  # the copy's ACL stays only while the original's does
+            return digest_of(("blocked", read_acl(self._source, self._original)))
+        return "" if acl is None else digest_of(acl)
 
     def _wanted_acl(self) -> Acl | None:
         if self._acl is UNSET:
             self._acl = wanted_acl(self._context, self._original)
         return self._acl
 
-    def _settle_acl(self) -> None:
-        """Update the copy's ACL. Unlike with other attributes, the file fails if the target refuses."""
+    def _settle_acl(self, known: Origin | None, seen: str, *, may_copy_again: bool) -> bool:
+        """Update the copy's ACL, or return False if that takes a new copy. The file fails if the target refuses."""
         if (wanted := self._wanted_acl()) is None:
-            return
+            return True
         found = read_acl(self._target, self._copy)
+        if PUBLIC_READ in (wanted, found) and self._target.acl_mode == "on":
+            self._context.ledger.record_setting(self._target.bucket, HAD_PUBLIC_FILES, value=True)
+        if found == PUBLIC_READ and not wanted:  # the ACL private would also hide it from the bucket's public access
+            stated = read_acl(self._source, self._original)
+            if stated == PUBLIC_READ and self._context.keeps_public_read:
+                return True
+            # A version of dynafs cannot lose its ACL, so this one is from the target's operator.
+            if not stated and self._source.follows_acls and self._is_same_version(known, seen):
+                return True
+            if not stated and may_copy_again:
+                return False
         if (acl := next_acl(wanted, found)) != wanted:
             self._acl_notes.add(KEPT_PRIVATE)
         if acl == found:
-            return
+            return True
         if self._options.dry_run:
             differs(self._context, self._copy.key, "the target differs in its ACL")
         else:
             self._target.call("put_object_acl", self._copy, ACL=acl)
         self._context.report.change("updated", self._name, "update the ACL")
+        return True
+
+    def _is_same_version(self, known: Origin | None, seen: str) -> bool:
+        if self._original.version_id == NULL_ID:  # a rewrite can leave its identity as it was
+            return self._is_unchanged(known, seen)
+        return known is not None and known.identity == identity_of(self._original)
 
     def _is_unchanged(self, known: Origin | None, seen: str) -> bool:
         return known is not None and known[:3] == (identity_of(self._original), self._original.etag, seen)

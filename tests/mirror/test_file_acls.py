@@ -10,6 +10,7 @@ from tests.mirror.test_command import policy
 from tests.mirror.test_protection import anonymous
 from tests.mirror.test_settings import notes
 from tests.support.local_cluster import shares_cluster
+from tests.support.public_sites import deny, set_policy
 
 pytestmark = shares_cluster
 
@@ -69,8 +70,8 @@ async def test_public_read_opens_no_more_than_on_the_source(here, there, bucket)
     await with_acls(there, bucket)
     assert "opens nothing" in notes(await mirror(f"here:{bucket}", "there:"))
     await services(here).file_acls.set(bucket, "on")
-    await here.s3.put_bucket_policy(Bucket=bucket, Policy=policy(bucket, "Deny", "s3:DeleteObject"))
-    assert "Deny" in notes(await mirror(f"here:{bucket}", "there:"))
+    await set_policy(here, bucket, deny("/hr/*"))
+    assert "Deny" in notes(await mirror(f"here:{bucket}", "there:", "--skip-setting", "policy"))
     assert await readable(there, bucket) == []
     await mirror(f"here:{bucket}", "there:")
     assert await readable(there, bucket) == ["public-read"]

@@ -13,26 +13,10 @@ from tests.mirror.test_file_acls import after_the_listing, services, with_acls
 from tests.mirror.test_protection import anonymous
 from tests.mirror.test_settings import block, notes, publish
 from tests.support.local_cluster import shares_cluster
+from tests.support.public_sites import allow, deny, set_policy
 
 pytestmark = shares_cluster
 both_ways = pytest.mark.parametrize("way", ["policy", "acl"])
-
-
-def allow(*paths, action="s3:GetObject"):
-    return {"Effect": "Allow", "Principal": "*", "Action": action, "Resource": paths}
-
-
-def deny(*paths):
-    """Return a Deny that spares the mirror's key."""
-    condition = {"StringEquals": {"aws:PrincipalType": "Anonymous"}}
-    return allow(*paths, action="s3:GetObject*") | {"Effect": "Deny", "Condition": condition}
-
-
-async def set_policy(store, bucket, *statements):
-    named = [one | {"Resource": [f"arn:aws:s3:::{bucket}{path}" for path in one["Resource"]]} for one in statements]
-    text = json.dumps({"Version": "2012-10-17", "Statement": named})
-    s3 = store.s3
-    await (s3.put_bucket_policy(Bucket=bucket, Policy=text) if named else s3.delete_bucket_policy(Bucket=bucket))
 
 
 async def effects(store, bucket):

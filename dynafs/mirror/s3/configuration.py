@@ -1,11 +1,14 @@
 """Reads and writes bucket settings as the stores spell them. botocore would drop the elements that it does not know."""
 
 import json
+from contextlib import suppress
 from typing import Any, NamedTuple
 
+from dynafs.api.headers import PUBLIC_GRANTS
 from dynafs.mirror.options import SettingName
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3 import lifecycle, notifications, policies
+from dynafs.mirror.s3.attributes import headers_of
 from dynafs.mirror.s3.documents import Document, at, clauses, each, lost, normalized, parse, serialize
 from dynafs.mirror.s3.endpoint import RequestFailed, Response
 from dynafs.mirror.s3.folder import Folder
@@ -53,6 +56,14 @@ def read_document(folder: Folder, operation: str) -> Document | None:
     if root == "ListBucketResult":
         raise Unsupported(f"{folder.endpoint.role}: the store does not know the request")
     return document or None
+
+
+def has_public_grants(folder: Folder) -> bool:
+    """Return whether a bucket of dynafs grants everyone something. Raises RequestFailed."""
+    with suppress(Unsupported):
+        response = response_of(folder, "get_bucket_acl")
+        return bool(response) and PUBLIC_GRANTS.lower() in headers_of(response)
+    return False
 
 
 class Part(NamedTuple):
@@ -234,7 +245,26 @@ class _Policy(Setting):
     """The value is the JSON text."""
 
     def read(self, folder: Folder) -> Any:
-        return response_of(folder, self._get).get("Policy") or None
+        text = response_of(folder, self._get).get("Policy")
+        return None if not text or self.is_same(text, policies.placeholder(folder.bucket)) else text
+
+    def write(self, folder: Folder, value: Any) -> None:
+        """Set the value. On dynafs, deleting a policy would delete the bucket's public grant with it."""
+        if value is None and self._may_have_grants(folder):
+            try:
+                return super().write(folder, policies.placeholder(folder.bucket))
+            except RequestFailed as error:  # another store, or a cluster whose policies are still grants
+                if error.is_transient or error.status == 403:
+                    raise
+        return super().write(folder, value)
+
+    def _may_have_grants(self, folder: Folder) -> bool:
+        try:
+            return has_public_grants(folder)
+        except RequestFailed as error:
+            if error.status != 403:
+                raise
+        return True
 
     def _body(self, value: Any) -> bytes:
         return str(value).encode()

@@ -26,6 +26,19 @@ def renamed(policy: str, old: str, new: str) -> str:
     return re.sub(rf'(?<="arn:aws:s3:::){re.escape(old)}(?=["/*\\])', new, policy)
 
 
+def placeholder(bucket: str) -> str:
+    """Return a policy that allows and denies nothing. One without statements is invalid."""
+    statement = {
+        "Sid": "AllowsNothing",
+        "Effect": "Allow",
+        "Principal": {"AWS": "nobody"},
+        "Action": "s3:GetBucketLocation",
+        "Resource": f"arn:aws:s3:::{bucket}",
+        "Condition": {"StringEquals": {"aws:PrincipalType": "Nobody"}},
+    }
+    return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
+
+
 def statements(policy: str | None, effect: str) -> list[Document]:
     """Return the statements with an effect, without their names."""
     found = each(parsed(policy).get("Statement")) if policy else []

@@ -2,19 +2,53 @@
 
 from contextlib import suppress
 from typing import Any
+from urllib.parse import parse_qsl
 
-from dynafs.api.headers import PUBLIC_GRANTS, PUBLIC_READS
+from dynafs.api.headers import PUBLIC_GRANTS, PUBLIC_READS, PUBLIC_SCOPES
 from dynafs.files.version import ACL_FIELD
 from dynafs.mirror.options import SettingName
 from dynafs.mirror.s3 import policies
 from dynafs.mirror.s3.attributes import headers_of
-from dynafs.mirror.s3.configuration import SETTINGS, Unsupported, read_document, response_of
+from dynafs.mirror.s3.configuration import SETTINGS, Unsupported, has_public_grants, read_document, response_of
 from dynafs.mirror.s3.documents import at, parse
-from dynafs.mirror.s3.endpoint import RequestFailed
+from dynafs.mirror.s3.endpoint import RequestFailed, Response
 from dynafs.mirror.s3.folder import Folder
 
 #: How many versions are asked for their ACL, to find one that has its bucket's.
 _SAMPLES_MAX = 100
+#: {scope: rights of everyone}. A scope is a folder with its slash, a pattern of bucket names, or one of those below.
+Grants = dict[str, list[str]]
+WHOLE_BUCKET = ""
+#: Has no rights, and stands for grants that the node does not name.
+UNKNOWN_SCOPES = "?"
+ACL_RIGHTS = {"public-read": ["read"], "public-read-write": ["read", "write"]}
+
+
+def read_grants(folder: Folder, acl: str | None) -> Grants:
+    """Return what everyone may do by grants, or by the bucket's ACL. Raises Unsupported and RequestFailed."""
+    response = response_of(folder, "get_bucket_acl")
+    headers = headers_of(response) if response else {}
+    if stated := headers.get(PUBLIC_SCOPES.lower()):
+        return {
+            scope if scope.endswith("*") else scope.partition("/")[2]: rights.split(",")
+            for scope, rights in parse_qsl(stated)
+        }
+    grants: Grants = {UNKNOWN_SCOPES: []} if PUBLIC_GRANTS.lower() in headers else {}
+    if rights := ACL_RIGHTS.get(acl or ""):
+        grants[WHOLE_BUCKET] = rights if acl_opens_objects(folder) else ["list", *rights[1:]]
+    return grants
+
+
+def is_dynafs(folder: Folder) -> bool:
+    """Return whether the commands of dynafs are known to apply to a bucket."""
+    with suppress(Unsupported, RequestFailed):
+        return _names_dynafs(folder, response_of(folder, "get_bucket_acl"))
+    return False
+
+
+def _names_dynafs(folder: Folder, acl: Response) -> bool:
+    with folder.endpoint.translating("get_bucket_acl"):
+        return bool(at(parse(acl.get("Xml", b""))[1], "Owner", "ID") == "dynafs")
 
 
 def acl_opens_objects(folder: Folder) -> bool | None:
@@ -23,9 +57,8 @@ def acl_opens_objects(folder: Folder) -> bool | None:
     In S3 it means listing. dynafs shows it for the permission `list` too, but stores it as `read`.
     """
     response = response_of(folder, "get_bucket_acl")
-    with folder.endpoint.translating("get_bucket_acl"):
-        if at(parse(response.get("Xml", b""))[1], "Owner", "ID") != "dynafs":
-            return False
+    if not _names_dynafs(folder, response):
+        return False
     if stated := headers_of(response).get(PUBLIC_READS.lower()):
         return stated == "true"
     # Releases up to 0.9.0 show it only in the ACL of a version that has none of its own.
@@ -46,9 +79,8 @@ def may_be_public(folder: Folder) -> bool:
     """Return whether an ACL, a policy, a grant or a website may open some of the bucket."""
     if read_setting(folder, SettingName.ACL) or policies.is_public(read_setting(folder, SettingName.POLICY)):
         return True
-    with suppress(Unsupported):
-        if (response := response_of(folder, "get_bucket_acl")) and PUBLIC_GRANTS.lower() in headers_of(response):
-            return True
+    if has_public_grants(folder):
+        return True
     with suppress(Unsupported):
         return website_opens_all(folder) and bool(read_document(folder, "get_bucket_website"))
     return False

@@ -1,119 +1,185 @@
-"""Compares and narrows what bucket policies allow everyone. Pure.
+"""Takes bucket policies apart, narrows what they allow visitors, and puts them together again. Pure.
 
-A statement is split into one part for each action and resource. A part covers another only if the text proves that, so
-a doubt counts as wider access.
+A statement has one part for each action and resource.
 """
 
 import json
 import re
-from collections.abc import Callable
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from itertools import product
 
+from dynafs.access.policy.conditions import Condition, Operator
+from dynafs.access.policy.parser import VERSION
 from dynafs.mirror.s3.documents import Document, each, normalized
-from dynafs.mirror.s3.policies import has_effect, is_for_everyone, parsed, statements
+from dynafs.mirror.s3.policies import has_effect, parsed
+from dynafs.mirror.s3.request_sets import RequestSpace
 
 _READING = ("s3:get", "s3:list")
-#: The condition that `dynafs public close` adds.
-_HAS_KEY = ("StringEquals", "aws:PrincipalType", frozenset({"User"}))
+_SPLIT = ("Resource", "Action")
 
 
-def admits_visitors(policy: str | None) -> bool:
-    """Return whether a policy may allow something to requests without a key."""
-    return any(_HAS_KEY not in _conditions(part) for part in _public_parts(policy, "Allow"))
+def parts_of(policy: str | None) -> list[Document]:
+    """Return the parts of all statements."""
+    return [part for one in _written(policy) for part in _parts(one)]
 
 
-def allows_more(policy: str | None, other: str | None) -> bool:
-    """Return whether a policy may allow everyone something that the other does not."""
-    limit = _public_parts(other, "Allow")
-    return not all(_is_covered(part, limit) for part in _public_parts(policy, "Allow"))
+def without(parts: Iterable[Document], others: Iterable[Document]) -> list[Document]:
+    """Return the parts that are not among the others, however a store spells them."""
+    known = set(map(_identity, others))
+    return [part for part in parts if _identity(part) not in known]
 
 
-def missing_denies(policy: str | None, other: str | None) -> list[Document]:
+def public_allows(space: RequestSpace, parts: Iterable[Document]) -> list[Document]:
+    """Return the parts that may allow visitors something."""
+    return [part for part in parts if space.allowed([part])]
+
+
+def read_denies(parts: Iterable[Document]) -> list[Document]:
+    """Return the parts that may hide something."""
+    return [part for part in parts if has_effect(part, "Deny") and _may_concern_reads(part)]
+
+
+def missing_denies(bucket: str, policy: str | None, other: str | None) -> list[Document]:
     """Return the parts of the other's Denies that may hide something from visitors, and that a policy lacks."""
-    own = _public_parts(policy, "Deny")
-    return [part for part in _public_parts(other, "Deny") if _may_concern_reads(part) and not _is_covered(part, own)]
+    own = parts_of(policy)
+    if not (wanted := without(read_denies(parts_of(other)), own)):
+        return []
+    space = RequestSpace(bucket, own + wanted)
+    denied = space.denied(own)
+    return [part for part in wanted if not space.matched([part]) <= denied]
 
 
-def withdrawn(policy: str | None, copied: str | None, limit: str | None) -> str | None:
-    """Return a policy without the public Allows that it has from `copied`, unless `limit` has them too."""
-    copies = _public_parts(copied, "Allow")
-    allowed = _public_parts(limit, "Allow")
-    return _filtered(policy, lambda part: _is_covered(part, allowed) or not _is_covered(part, copies))
+def names_callers(part: Document) -> bool:
+    """Return whether a part is for so few addresses that a public access block leaves it in force."""
+    for operator, key, values in _conditions(part):
+        with suppress(ValueError):
+            if Condition(Operator.parse(operator), key.lower(), list(map(str, values))).names_callers:
+                return True
+    return False
 
 
-def without_outdated_allows(policy: str | None, current: str | None) -> str | None:
-    """Return a policy with only those Allows that the current one has too, for whichever principal."""
-    allowed = [part for one in statements(current, "Allow") for part in _parts(one)]
-    return _filtered(policy, lambda part: _is_covered(part, allowed))
+def common_allows(space: RequestSpace, parts: list[Document], others: list[Document]) -> Iterator[Document]:
+    """Yield Allows for what both lists allow, as far as their own values can express it."""
+    limits = [(other, space.matched([other])) for other in others]
+    for part in parts:
+        matched = space.matched([part])
+        for other, limit in limits:
+            if matched <= limit:
+                yield part
+            elif limit <= matched:
+                yield other
+            elif both := matched & limit:
+                yield from (one for one in _crossings(space, part, other) if space.matched([one]) <= both)
 
 
-def intersection(policy: str | None, other: str | None) -> str | None:
-    """Return a policy so changed that it shows visitors only what the other does too."""
-    rest = withdrawn(policy, policy, other)
-    before = _public_parts(policy, "Allow")
-    left = _public_parts(rest, "Allow")
-    narrower = [one for one in _public_parts(other, "Allow") if _is_covered(one, before) and not _is_covered(one, left)]
-    added = narrower + missing_denies(policy, other)
-    return _with_statements(other, _written(rest) + added) if added else rest
+def additions(space: RequestSpace, parts: list[Document], offered: Iterable[Document]) -> list[Document]:
+    """Return those of the offered Allows that allow more than the parts do."""
+    settled = space.matched(parts)
+    found = []
+    for part in offered:
+        if not (matched := space.matched([part])) <= settled:
+            settled |= matched
+            found.append(part)
+    return found
 
 
-def _filtered(policy: str | None, keeps_allow: Callable[[Document], bool]) -> str | None:
+def edited(
+    bucket: str, policy: str | None, *, removed: Iterable[Document] = (), added: Iterable[Document] = ()
+) -> str | None:
+    """Return a policy with other parts, or None if it has none left. Untouched statements keep their form."""
+    gone = set(map(_identity, removed))
     kept = []
+    loose = without(added, parts_of(policy))
     for statement in _written(policy):
         parts = _parts(statement)
-        if has_effect(statement, "Allow") and not all(map(keeps_allow, parts)):
-            kept += [part for part in parts if keeps_allow(part)]
-        else:
+        if gone.isdisjoint(map(_identity, parts)):
             kept.append(statement)
-    return policy if kept == _written(policy) else _with_statements(policy, kept)
+        else:
+            loose += [part for part in parts if _identity(part) not in gone]
+    kept += _merged(_applicable(bucket, loose)) if loose else []
+    if kept == _written(policy):
+        return policy
+    header = parsed(policy) if policy else {"Version": VERSION}
+    return json.dumps(header | {"Statement": kept}, separators=(",", ":")) if kept else None
+
+
+def _applicable(bucket: str, parts: list[Document]) -> list[Document]:
+    """Leave out parts such as the listing of an object, which stores refuse as statements of their own."""
+    bare = [{name: part[name] for name in _SPLIT if name in part} | {"Principal": "*"} for part in parts]
+    space = RequestSpace(bucket, bare)
+    return [part for part, one in zip(parts, bare, strict=True) if space.matched([one])]
+
+
+def _merged(parts: list[Document]) -> list[Document]:
+    """Join parts again, since stores limit the size of a policy."""
+    for name in _SPLIT:
+        groups: dict[str, Document] = {}
+        for part in parts:
+            if name in part:
+                groups.setdefault(_identity(part | {name: ""}), part | {name: []})[name].append(part[name])
+            else:
+                groups[_identity(part)] = part
+        parts = list(groups.values())
+    return parts
+
+
+def _crossings(space: RequestSpace, part: Document, other: Document) -> Iterator[Document]:
+    """Yield Allows with the conditions of both parts, and the action and the resource of either."""
+    conditions: Document = {}
+    for operator, key, values in (*_conditions(part), *_conditions(other)):
+        tests = conditions.setdefault(operator, {})
+        tests[key] = _common_values(space, operator, key, tests[key], values) if key in tests else values
+        if not tests[key]:
+            return
+    start = {"Effect": "Allow", "Principal": "*"} | ({"Condition": conditions} if conditions else {})
+    for resource, action in product(*(_choices(name, part, other) for name in _SPLIT)):
+        yield start | resource | action
+
+
+def _choices(name: str, part: Document, other: Document) -> list[Document]:
+    negated = f"Not{name}"
+    if negated in part and negated in other:
+        return [{negated: each(part[negated]) + each(other[negated])}]
+    return [{field: one[field]} for one in (part, other) for field in (name, negated) if field in one]
+
+
+def _common_values(space: RequestSpace, operator: str, key: str, ones: list[str], others: list[str]) -> list[str]:
+    def testing(values: list[str]) -> list[Document]:
+        return [{"Principal": "*", "Condition": {operator: {key: values}}}]
+
+    values = list({_comparable(operator, one): one for one in ones + others}.values())  # MinIO refuses duplicates
+    if "Not" in operator:
+        return values
+    both = space.matched(testing(ones)) & space.matched(testing(others))
+    return [one for one in values if (one in ones and one in others) or space.matched(testing([one])) <= both]
 
 
 def _written(policy: str | None) -> list[Document]:
     return each(parsed(policy).get("Statement")) if policy else []
 
 
-def _with_statements(policy: str | None, found: list[Document]) -> str | None:
-    return json.dumps(parsed(policy) | {"Statement": found}, separators=(",", ":")) if policy and found else None
-
-
-def _public_parts(policy: str | None, effect: str) -> list[Document]:
-    return [part for one in statements(policy, effect) if is_for_everyone(one) for part in _parts(one)]
-
-
 def _parts(statement: Document) -> list[Document]:
     parts = [{name: value for name, value in statement.items() if name != "Sid"}]
-    for name in ("Action", "Resource"):
+    for name in _SPLIT:
         if name in statement:
             parts = [part | {name: value} for part in parts for value in each(statement[name])]
     return parts
 
 
-def _is_covered(part: Document, others: list[Document]) -> bool:
-    return any(_covers(other, part) for other in others)
+def _conditions(part: Document) -> Iterator[tuple[str, str, list[str]]]:
+    for operator, tests in (part.get("Condition") or {}).items():
+        yield from ((operator, key, each(values)) for key, values in tests.items())
 
 
-def _covers(wide: Document, narrow: Document) -> bool:
-    other_fields = {*wide, *narrow} - {"Action", "Resource", "Condition"}
-    return (
-        _includes(wide.get("Resource", ""), narrow.get("Resource", ""))
-        and _includes(wide.get("Action", "").lower(), narrow.get("Action", "").lower())
-        and _conditions(wide) <= _conditions(narrow)
-        and all(normalized(wide.get(name)) == normalized(narrow.get(name)) for name in other_fields)
-    )
+def _identity(part: Document) -> str:
+    tests = [
+        f"{name} {key} {sorted(_comparable(name, one) for one in values)}" for name, key, values in _conditions(part)
+    ]
+    return repr(normalized(part | {"Condition": tests}))
 
 
-def _includes(wide: str, narrow: str) -> bool:
-    return wide == narrow or (wide.endswith("*") and narrow.startswith(wide[:-1]))
-
-
-def _conditions(part: Document) -> set[tuple[str, str, frozenset[str]]]:
-    return {
-        (operator, key, frozenset(_condition_value(operator, one) for one in each(values)))
-        for operator, tests in (part.get("Condition") or {}).items()
-        for key, values in tests.items()
-    }
-
-
-def _condition_value(operator: str, value: object) -> str:
+def _comparable(operator: str, value: object) -> str:
     """Return a condition's value in a comparable form. MinIO stores a single address as a network."""
     text = str(normalized(value))
     return text.removesuffix("/128" if ":" in text else "/32") if "IpAddress" in operator else text

@@ -23,10 +23,12 @@ from dynafs.mirror.s3.configuration import SETTINGS, UNPORTABLE, Hidden, Unsuppo
 from dynafs.mirror.s3.documents import normalized
 from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.public_access import website_opens_all
-from dynafs.mirror.s3.public_statements import without_outdated_allows
+from dynafs.mirror.s3.public_statements import edited, parts_of
+from dynafs.mirror.settings.access import acl_rank
 from dynafs.mirror.settings.expiring import added_expiries, first_endangered
+from dynafs.mirror.settings.narrowing import without_outdated_keys
 from dynafs.mirror.settings.protection import at_least, disables_acls, is_amazons_default, switches
-from dynafs.mirror.settings.visitors import Visitors, acl_rank
+from dynafs.mirror.settings.visitors import Visitors
 from dynafs.mirror.settings.writing import Outcome, Writer, report_change
 
 _ACL = SettingName.ACL
@@ -50,6 +52,7 @@ class Carrier:
 
     def __init__(self, context: Context, inventory: Inventory, visitors: Visitors, *, has_target: bool) -> None:
         self._visitors = visitors
+        self._own = visitors.own
         self._inventory = inventory
         self._context = context
         self._source = context.source
@@ -112,6 +115,8 @@ class Carrier:
         if name is _ACL and self._visitors.portable_acl(ours) != ours:
             ours = None
             self._note(_LISTING_ONLY.format(self._target.bucket))
+        if name is _POLICY:
+            ours = self._visitors.completed(ours)
         if ours is None and not setting.is_removable and name is not SettingName.DEFAULT_RETENTION:
             return True
         try:
@@ -119,7 +124,7 @@ class Carrier:
         except Unsupported as error:
             return ours is None or self._note_losses([f"the setting {name} ({error})"])
         if setting.is_same(ours, theirs):
-            self._ledger.record_setting(self._target.bucket, name, ours)
+            self._own.record(name, ours)
             return True
         if ours is None:
             self._settle_absent(name, theirs)
@@ -225,7 +230,10 @@ class Carrier:
                 "kept: the target's policy, which has a Deny of its own; --delete replaces it, "
                 "and removes surplus objects permanently"
             )
-        if is_amazons_default(name, ours) and any(map(self._stays_public, _SWITCHES)):
+        if name is _ACL and acl_rank(ours) and self._visitors.has_own_grant():
+            return "kept: the target's own public ACL or grant, which the setting acl would replace"
+        is_blocking = name is _BLOCK and self._visitors.would_block(switches(ours) - switches(theirs))
+        if is_blocking or (is_amazons_default(name, ours) and any(map(self._stays_public, _SWITCHES))):
             return f"not carried: the setting {name}, which would end public access that only the target has"
         limit = self._visitors.missing_limit(name, ours)
         if limit and (limit in self._options.skipped or not self.carry(limit)):
@@ -249,7 +257,9 @@ class Carrier:
         )
 
     def _would_lift_deny(self, ours: str, theirs: str | None) -> bool:
-        return not policies.has_all(ours, theirs, "Deny") and not self._is_copy(_POLICY, theirs)
+        copied = parts_of(self._ledger.setting(self._target.bucket, _POLICY))
+        lifted = edited(self._target.bucket, theirs, removed=copied + parts_of(ours))
+        return bool(policies.statements(lifted, "Deny"))
 
     def _stays_public(self, name: SettingName) -> bool:
         """Return whether the target has a public policy or ACL of its own, which this pass leaves in place."""
@@ -276,10 +286,11 @@ class Carrier:
 
     def _harmless_part(self, name: SettingName, ours: Any, theirs: Any) -> Any:
         """Return the target's outdated value without what came from the source, and can only delete or expose files."""
+        if name is _POLICY:  # `visitors` has narrowed its public Allows
+            copied = self._ledger.setting(self._target.bucket, name)
+            return without_outdated_keys(self._target.bucket, theirs, copied, ours)
         if not self._is_copy(name, theirs):
             return theirs
-        if name is _POLICY:
-            return without_outdated_allows(theirs, ours)
         is_harmful = name is SettingName.LIFECYCLE or (name is _ACL and acl_rank(theirs) >= acl_rank(ours))
         return None if is_harmful else theirs
 
@@ -297,12 +308,13 @@ class Carrier:
 
     def _write(self, name: SettingName, wanted: Any, theirs: Any) -> bool:
         if self._options.dry_run:
+            self._visitors.planned[name] = wanted
             report_change(self._context, f"set {name}")
             return True
         bucket = self._target.bucket
         setting = SETTINGS[name]
         fallback = self._harmless_part(name, wanted, theirs)
-        self._visitors.expect(name, wanted)
+        self._own.expect(name, wanted)
         if name is SettingName.LIFECYCLE and not lifecycle.is_on_trial(theirs):
             self._ledger.record_setting(bucket, _BEFORE_TRIAL, [fallback])
         try:
@@ -318,7 +330,7 @@ class Carrier:
             theirs = fallback
         self._ledger.record_setting(bucket, f"{name} outcome", outcome)
         if not setting.is_same(outcome.kept, theirs):
-            self._ledger.record_setting(bucket, name, outcome.kept)
+            self._own.record(name, outcome.kept)
             report_change(self._context, f"set {name}")
         return self._note_losses(outcome.losses)
 
@@ -327,9 +339,11 @@ class Carrier:
             self._replace(name, rest, f"remove the outdated {'part of the ' if rest else ''}{name}")
 
     def _replace(self, name: SettingName, value: Any, action: str) -> None:
-        if not self._options.dry_run:
+        if self._options.dry_run:
+            self._visitors.planned[name] = value
+        else:
             SETTINGS[name].write(self._target, value)
-            self._ledger.record_setting(self._target.bucket, name, value)
+            self._own.record(name, value)
         report_change(self._context, action)
 
     def _note_losses(self, losses: list[str]) -> bool:

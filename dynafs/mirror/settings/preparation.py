@@ -47,7 +47,7 @@ class BucketSettings:
             self._carries_versioning &= not context.ledger.setting(self._target.bucket, _LACKS.format(_VERSIONING))
         #: Whether the target keeps versions that the source lacks.
         self.has_surplus = False
-        self.visitors = Visitors(context, has_target=has_target)
+        self.visitors = Visitors(context, inventory, has_target=has_target)
 
     @property
     def will_have_history(self) -> bool:
@@ -121,7 +121,9 @@ class BucketSettings:
             return
         if self._options.skipped:
             self._context.note("", f"not carried, as asked: {', '.join(sorted(self._options.skipped))}")
+        self.visitors.after_files()
         self._carrier.carry_all(expects_files=expects_files, has_failures=has_failures, has_surplus=self.has_surplus)
+        self.visitors.check_outage()
 
     def _finish_versioning(self) -> None:
         if self._source.versioning == "Suspended":

@@ -1,4 +1,7 @@
-"""The rule that a pass shows visitors nothing that the source has not shown them. A visitor has no access key.
+"""The two duties of a pass to visitors, who have no access key.
+
+It shows them nothing that the source has not shown them. And it takes away nothing that the source still shows, or that
+the target's operator has given (`own_access`). Where both cannot hold, the first wins, and the pass fails (`outages`).
 
 Public access narrows before the copies, and widens only over an exact copy:
 
@@ -7,24 +10,39 @@ Public access narrows before the copies, and widens only over an exact copy:
 2. It grows only if the target holds nothing but current copies, and the source's has not changed since before the
    listings. Otherwise the target may hold something that was removed from the source before that was opened.
 
-Public access that the target's operator has set up is a decision to publish, so it stays, with a warning. `exposure`
-applies the rule to the ACLs of files.
+`exposure` applies both to the ACLs of files.
 """
 
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from time import monotonic
-from typing import Any, NamedTuple
+from typing import Any
 
 from dynafs.mirror.context import Context
+from dynafs.mirror.inventory import Inventory
 from dynafs.mirror.options import SettingName
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3 import policies
-from dynafs.mirror.s3.configuration import SETTINGS
+from dynafs.mirror.s3.configuration import Unsupported
+from dynafs.mirror.s3.documents import Document
 from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.folder import Folder
-from dynafs.mirror.s3.public_access import acl_opens_objects, may_be_public, read_setting
-from dynafs.mirror.s3.public_statements import admits_visitors, allows_more, intersection, missing_denies, withdrawn
+from dynafs.mirror.s3.public_access import (
+    UNKNOWN_SCOPES,
+    WHOLE_BUCKET,
+    Grants,
+    acl_opens_objects,
+    is_dynafs,
+    may_be_public,
+    read_grants,
+    read_setting,
+)
+from dynafs.mirror.s3.public_statements import edited, missing_denies
+from dynafs.mirror.settings.access import Access, acl_rank, is_open, policy_command, shows_more
+from dynafs.mirror.settings.narrowing import narrowed, stand_ins
+from dynafs.mirror.settings.outages import Outages
+from dynafs.mirror.settings.own_access import OwnAccess
 from dynafs.mirror.settings.protection import switches
 from dynafs.mirror.settings.writing import Writer, report_change
 
@@ -33,40 +51,30 @@ CLOSING_S = 5.0
 _ACL = SettingName.ACL
 _POLICY = SettingName.POLICY
 _BLOCK = SettingName.PUBLIC_ACCESS_BLOCK
-#: In the ledger: a value of the source that the target may have got since, although no pass has seen it there.
-_PENDING = "{} pending"
 _OWN_ACCESS = (
     "the target has public access that this mirror has not set, so visitors may read copies that the source hides; "
     "on dynafs, `dynafs public list` shows it"
 )
 
 
-class _Access(NamedTuple):
-    """The settings that decide a bucket's public access.
-
-    is_restricted: whether a public access block suspends the policy's public Allows.
-    """
-
-    policy: str | None = None
-    acl: str | None = None
-    is_restricted: bool = False
-    acl_mode: str = "off"
-
-
 class Visitors:
     """The public access of one bucket during one pass. Create it before the listings. Methods raise MirrorFailed."""
 
-    def __init__(self, context: Context, *, has_target: bool) -> None:
+    def __init__(self, context: Context, inventory: Inventory, *, has_target: bool) -> None:
         self._context = context
         self._source = context.source
         self._target = context.target
         self._options = context.options
         self._ledger = context.ledger
+        self._inventory = inventory
+        self._bucket = context.target.bucket
         self._had_target = has_target
+        self.own = OwnAccess(context)
+        self._outages = Outages(context, inventory, self.own)
         self._skipped = frozenset(SettingName) if self._source.prefix or self._target.prefix else self._options.skipped
         self._is_carried = not self._skipped.issuperset((_POLICY, _ACL))
         self._before_listing = self._try_source() if self._is_carried else None
-        self._after_listing: _Access | None = None
+        self._after_listing: Access | None = None
         self._was_open = False
         self._closed_at_s = monotonic()
         #: The values that a dry run would have given the target by now.
@@ -78,6 +86,7 @@ class Visitors:
         """Take from the target the public access that the source lacks."""
         try:
             if found := self._read_both():
+                self._take_stock(*found)
                 self._warn_of_own_access(found[0], self._narrow(*found))
         except MirrorFailed as error:
             raise MirrorFailed(f"nothing was copied, since the target could make it public: {error}") from None
@@ -92,10 +101,51 @@ class Visitors:
         if self._was_open and self._try_source() != self._after_listing:
             raise MirrorFailed("the object and its bucket's public access changed during the pass; run it again")
 
-    def expect(self, name: SettingName, value: Any) -> None:
-        """Let the next pass recognize a value as a copy, even if this one ends right after writing it."""
-        if name in (_POLICY, _ACL):
-            self._ledger.record_setting(self._target.bucket, _PENDING.format(name), value)
+    def after_files(self) -> None:
+        """Take in what either side has changed while the files were copied."""
+        if self._is_carried and self._after_listing:
+            ours = self._read_source()
+            theirs = self._read_target()
+            self._take_stock(ours, theirs)
+            if ours != self._after_listing:
+                self._narrow(ours, theirs)
+
+    def check_outage(self) -> None:
+        """Fail the pass if visitors have lost something that the source still shows."""
+        if not (self._is_carried and self._after_listing and self._outages.shown):
+            return
+        try:
+            theirs = self._read_target()
+        except RequestFailed as error:
+            if error.status != 403:
+                raise
+            theirs = self._after_listing  # only the copy of its policy can have begun to deny this
+        self._outages.check(self._read_source(), theirs)
+
+    def completed(self, policy: str | None) -> str | None:
+        """Return the source's policy with those Allows of the target that have to outlast it."""
+        if not self._after_listing or (policy is None and not self._options.delete):
+            return policy
+        if self._was_open and self._after_listing.grants:
+            policy = edited(self._bucket, policy, added=stand_ins(policy, self._read_source(), self._read_target()))
+        return edited(self._bucket, policy, added=self._kept_allows())
+
+    def has_own_grant(self) -> bool:
+        """Return whether a write of the target's ACL would replace a grant that has to stay."""
+        return bool(self._after_listing) and self._has_own_grant(self._read_target())
+
+    def would_block(self, added: set[str]) -> bool:
+        """Return whether more switches of the public access block would end access that has to stay."""
+        if not (self._had_target and self._after_listing):
+            return False
+        theirs = self._read_target()
+        ours = self._after_listing
+        has_own = self._has_own_grant(theirs) or theirs.grants.keys() - {WHOLE_BUCKET, UNKNOWN_SCOPES}
+        if has_own and added & {"BlockPublicAcls", "IgnorePublicAcls"}:  # on dynafs, either one deletes grants
+            return True
+        staying = self._kept_allows() + stand_ins(None, ours, theirs)
+        blocked = Access(self._bucket, {}, edited(self._bucket, None, added=staying), is_restricted=True)
+        return bool(added & {"BlockPublicPolicy", "RestrictPublicBuckets"} and blocked.suspended())
 
     def portable_acl(self, acl: str | None) -> str | None:
         """Return the source's ACL, or None if the same one could open more on the target."""
@@ -110,6 +160,8 @@ class Visitors:
             theirs = self._read(self._target, _POLICY) if self._had_target else None
             return None if policies.has_all(theirs, self._policy_of(self._source), "Deny") else _POLICY
         if name is _POLICY and policies.is_public(wanted) and self._is_restricted(self._source):
+            if not self._read_source().suspended():
+                return None
             return None if self._had_target and self._is_restricted(self._target) else _BLOCK
         return None
 
@@ -123,28 +175,37 @@ class Visitors:
         held = f"the setting {name}, which could expose private objects"
         now = self._read_source()
         is_steady = self._before_listing == self._after_listing == now
-        if not is_steady or wanted != (now.policy if name is _POLICY else now.acl):
+        if not is_steady or wanted != (self.completed(now.policy) if name is _POLICY else now.acl):
             return f"not carried until the source's public access stays the same for a whole pass: {held}"
         if has_failures:
             return f"not carried until the failed objects are: {held}"
         if self._may_differ_in_acls(name, wanted, theirs):
             return f"not carried until all copies have their ACLs: {held}"
         if self.has_leftovers:
-            self.expect(name, wanted)
+            self.own.offer(name, wanted)
             return (
                 f"not carried while the target has objects or versions that the source lacks: {held}; "
-                f"to publish those too, run on the target: {_opening_command(self._target.bucket, name, wanted)}"
+                f"to publish those too, run on the target: {self._opening_command(name, wanted)}"
             )
         return ""
+
+    def _opening_command(self, name: SettingName, wanted: Any) -> str:
+        if name is _ACL:
+            return f"`aws s3api put-bucket-acl --bucket {self._bucket} --acl {wanted}`"
+        if not is_dynafs(self._target):
+            return policy_command(self._bucket, wanted, is_dynafs=False)
+        command = policy_command(self._bucket, wanted, is_dynafs=True)
+        return f"{command}, or send that policy with put-bucket-policy" if wanted else command
 
     def _widens(self, name: SettingName, wanted: Any, theirs: Any) -> bool:
         if name is not _POLICY:
             return name is _ACL and acl_rank(wanted) > acl_rank(theirs)
-        if allows_more(wanted, theirs):
-            return True
-        if not missing_denies(wanted, theirs):
+        lifts_deny = bool(missing_denies(self._bucket, wanted, theirs))
+        if not (lifts_deny or policies.is_public(wanted)):
             return False
-        return self._target.acl_mode == "on" or may_be_public(self._target)
+        now = self._read_target()._replace(policy=theirs, is_restricted=False)
+        has_other_access = now.acl_mode == "on" or UNKNOWN_SCOPES in now.grants or (now.acl and not acl_rank(now.acl))
+        return bool(lifts_deny and has_other_access) or shows_more(now._replace(policy=wanted), now)
 
     def _may_differ_in_acls(self, name: SettingName, wanted: Any, theirs: Any) -> bool:
         if SettingName.FILE_ACLS in self._options.skipped:
@@ -152,68 +213,84 @@ class Visitors:
         if self._source.follows_acls:
             return not self._target.follows_acls
         # Copies keep public-read when the source turns its ACLs off, so a Deny may be all that hides them.
-        return self._target.acl_mode == "on" and name is _POLICY and bool(missing_denies(wanted, theirs))
+        return self._target.acl_mode == "on" and name is _POLICY and bool(missing_denies(self._bucket, wanted, theirs))
 
-    def _read_both(self) -> tuple[_Access, _Access] | None:
+    def _read_both(self) -> tuple[Access, Access] | None:
         """Return the public access of the source and of the target.
 
         A key that may not read these settings can still fill a bucket that no pass has made public.
         """
         self._was_open = self._target.acl_mode == "on"
         try:
-            theirs = self._read_access(self._target) if self._had_target else _Access()
-            self._recognize_pending(theirs)
-            self._was_open |= _is_open(theirs)
+            theirs = self._read_target()
+            self._was_open |= is_open(theirs) or bool(theirs.grants)
             if not (self._is_carried or self._was_open or self._target.follows_acls):
-                return _Access(), theirs  # nothing depends on the source's
+                return Access(self._bucket, {}), theirs  # nothing depends on the source's
             self._after_listing = self._read_source()
         except RequestFailed as error:
-            is_opened = _is_open(_Access(self._copied(_POLICY), self._copied(_ACL)))
+            is_opened = is_open(Access(self._bucket, {}, self._copied(_POLICY)).with_acl(self._copied(_ACL)))
             if is_opened or (self._is_carried and error.is_transient):
                 raise
             return None
         self._source.acl_mode = self._after_listing.acl_mode
         return self._after_listing, theirs
 
-    def _recognize_pending(self, theirs: _Access) -> None:
-        for name, value in ((_POLICY, theirs.policy), (_ACL, theirs.acl)):
-            if pending := self._copied(_PENDING.format(name)):
-                if SETTINGS[name].is_same(pending, value):
-                    self._ledger.record_setting(self._target.bucket, name, value)
-                self.expect(name, None)
+    def _take_stock(self, ours: Access, theirs: Access) -> None:
+        policy = None if _POLICY in self._skipped else ours.policy
+        self.own.find(theirs, ours._replace(policy=policy, acl=None if _ACL in self._skipped else ours.acl))
+        if policy and not self.own.has_records and self._kept_allows() and self._inventory.has_common_key():
+            self._adopt_allows(ours, theirs)
+        self.own.save(theirs)
+        self._outages.remember(theirs if self._is_carried else Access(self._bucket, {}))
 
-    def _narrow(self, ours: _Access, theirs: _Access) -> _Access:
+    def _adopt_allows(self, ours: Access, theirs: Access) -> None:
+        """Take the target's Allows for copies whose records were lost, unless a mistake could close a site."""
+        if shows_more(theirs._replace(grants={}), ours):
+            policy = edited(self._bucket, ours.policy, removed=ours.suspended(), added=self.own.denies())
+            raise MirrorFailed(
+                "the target's policy shows more than the source's, and the state directory does not say whether it is "
+                "an outdated copy; to keep it, run one pass with --skip-setting policy; to replace it, run on the "
+                f"target: {policy_command(self._bucket, policy, is_dynafs=is_dynafs(self._target))}"
+            )
+        self.own.parts = self.own.denies()
+
+    def _is_replaced(self, name: SettingName) -> bool:
+        """Return whether the operator has asked for the source's setting in place of the target's own."""
+        return self._options.delete and name not in self._skipped
+
+    def _kept_allows(self) -> list[Document]:
+        return [] if self._is_replaced(_POLICY) else self.own.allows()
+
+    def _has_own_grant(self, theirs: Access) -> bool:
+        if not acl_rank(theirs.acl):
+            return WHOLE_BUCKET in theirs.grants or UNKNOWN_SCOPES in theirs.grants
+        is_own_acl = theirs.acl == self.own.acl and not self._is_replaced(_ACL)
+        return is_own_acl or "get" in theirs.grants.get(WHOLE_BUCKET, ())
+
+    def _narrow(self, ours: Access, theirs: Access) -> Access:
         """Return the access that the target is left with."""
-        if not _is_open(theirs):
+        if not self._was_open:
             return theirs
-        policy = self._narrow_policy(_policy_in_effect(ours, theirs), theirs.policy)
-        limit = ours.acl if acl_rank(ours.acl) and not missing_denies(policy, ours.policy) else None
-        is_replaced = _ACL not in self._skipped and (self._options.delete or acl_rank(ours.acl))
-        acl = theirs.acl
-        if acl_rank(acl) > acl_rank(limit) and (is_replaced or acl == self._copied(_ACL)):
-            self.expect(_ACL, limit)
-            acl = self._write(_ACL, limit, acl, fallback=None)
-            self._ledger.record_setting(self._target.bucket, _ACL, acl)
-        return theirs._replace(policy=policy, acl=acl)
+        may_lower = self._is_replaced(_ACL) or theirs.acl != self.own.acl
+        limit = ours.acl if acl_rank(ours.acl) else None
+        left = theirs.with_acl(limit) if may_lower and acl_rank(theirs.acl) > acl_rank(limit) else theirs
+        wanted, fallback = narrowed(ours, theirs, left, self._kept_allows(), may_add=_POLICY not in self._skipped)
+        if wanted != theirs.policy:
+            left = left._replace(policy=self._write(_POLICY, wanted, theirs.policy, fallback=fallback))
+        if may_lower and acl_rank(left.acl) and missing_denies(self._bucket, left.policy, ours.policy):
+            left = left.with_acl(None)
+        if left.acl != theirs.acl:
+            self._check_acl_is_separable(theirs, left)
+            left = left.with_acl(self._write(_ACL, left.acl, theirs.acl, fallback=None))
+        return left
 
-    def _narrow_policy(self, ours: str | None, theirs: str | None) -> str | None:
-        copied = self._copied(_POLICY)
-        is_copy = SETTINGS[_POLICY].is_same(copied, theirs)
-        is_superseded = ours is not None and policies.has_all(ours, theirs, "Deny")
-        if _POLICY not in self._skipped and (is_copy or is_superseded or self._options.delete):
-            wanted = intersection(theirs, ours)
-            copied = theirs
-        else:
-            wanted = withdrawn(theirs, copied, None if missing_denies(theirs, ours) else ours)
-        if wanted == theirs:
-            return theirs
-        is_ours = is_copy or is_superseded
-        self.expect(_POLICY, wanted if is_ours else None)
-        kept = self._write(_POLICY, wanted, theirs, fallback=withdrawn(theirs, copied, None))
-        # The target's own Denies must not come to count as copies, which a pass may lift.
-        record = kept if is_ours else withdrawn(self._copied(_POLICY), copied, kept)
-        self._ledger.record_setting(self._target.bucket, _POLICY, record)
-        return kept
+    def _check_acl_is_separable(self, theirs: Access, left: Access) -> None:
+        if self._has_own_grant(theirs):
+            rights = set(theirs.grants[WHOLE_BUCKET]) - {"get", *left.grants.get(WHOLE_BUCKET, ())}
+            raise MirrorFailed(
+                "withdrawing its public ACL would remove a grant that its operator has added; run on the target: "
+                f"`dynafs key deny anonymous {self._bucket} {','.join(sorted(rights))}`"
+            )
 
     def _write(self, name: SettingName, wanted: str | None, theirs: str | None, *, fallback: str | None) -> str | None:
         """Write a narrower value, or the still narrower fallback if the target refuses. Return what it has then."""
@@ -226,21 +303,23 @@ class Visitors:
             kept = wanted
             self.planned[name] = kept
         else:
+            self.own.expect(name, wanted)
             kept = Writer(name, self._target, theirs, fallback).write_or_fall_back(wanted)
+            if kept == theirs:
+                return theirs
             self._closed_at_s = monotonic() + CLOSING_S
-            self._context.note("", f"withdrawn: public access by the target's {name}, which the source does not give")
+            self._context.note("", f"withdrawn: public access by the target's {name}, which could exceed the source's")
+        self.own.record(name, kept)
         report_change(self._context, f"withdraw public access from the {name}")
         return kept
 
-    def _warn_of_own_access(self, ours: _Access, theirs: _Access) -> None:
+    def _warn_of_own_access(self, ours: Access, theirs: Access) -> None:
         is_wider = False
-        if _is_open(theirs):
-            is_wider = bool(missing_denies(theirs.policy, ours.policy)) or acl_rank(theirs.acl) > acl_rank(ours.acl)
-            if not acl_rank(ours.acl):
-                is_wider |= allows_more(theirs.policy, _policy_in_effect(ours, theirs))
-                is_wider |= self._source.prefix != self._target.prefix
+        if is_open(theirs):
+            is_wider = shows_more(theirs, ours)
+            is_wider |= self._source.prefix != self._target.prefix and WHOLE_BUCKET not in ours.grants
         elif self._had_target and not self.planned and not policies.is_public(theirs.policy):
-            with suppress(MirrorFailed):  # grants and websites cannot be compared
+            with suppress(MirrorFailed):  # websites, and the grants of older nodes, cannot be compared
                 is_wider = may_be_public(self._target) and not may_be_public(self._source)
         if is_wider:
             self._context.report.warn(self._source.name(), _OWN_ACCESS)
@@ -248,21 +327,31 @@ class Visitors:
     def _copied(self, name: str) -> Any:
         return self._ledger.setting(self._target.bucket, name)
 
-    def _try_source(self) -> _Access | None:
+    def _try_source(self) -> Access | None:
         with suppress(MirrorFailed):
             return self._read_source()
         return None
 
-    def _read_source(self) -> _Access:
+    def _read_source(self) -> Access:
         source = replace(self._source)
         source.inspect()
         found = self._read_access(source)
         return found._replace(acl=self.portable_acl(found.acl))
 
-    def _read_access(self, folder: Folder) -> _Access:
+    def _read_target(self) -> Access:
+        exists = self._had_target or (self._after_listing and not self._options.dry_run)
+        found = self._read_access(self._target) if exists else Access(self._bucket, {})
+        found = found._replace(policy=self.planned.get(_POLICY, found.policy))
+        return found.with_acl(self.planned[_ACL]) if _ACL in self.planned else found
+
+    def _read_access(self, folder: Folder) -> Access:
         policy = self._policy_of(folder)
         is_restricted = policies.is_public(policy) and self._is_restricted(folder)
-        return _Access(policy, self._read(folder, _ACL), is_restricted, folder.acl_mode)
+        acl = self._read(folder, _ACL)
+        grants: Grants = {}
+        with self._reading(_ACL):
+            grants = read_grants(folder, acl)
+        return Access(self._bucket, grants, policy, acl, is_restricted, folder.acl_mode)
 
     def _policy_of(self, folder: Folder) -> str | None:
         policy = self._read(folder, _POLICY)
@@ -272,32 +361,16 @@ class Visitors:
         return "RestrictPublicBuckets" in switches(self._read(folder, _BLOCK))
 
     def _read(self, folder: Folder, name: SettingName) -> Any:
-        """Return a setting. If it is skipped, a refusal returns None, so that the key needs no permission for it."""
-        try:
+        with self._reading(name):
             return read_setting(folder, name)
+        return None
+
+    @contextmanager
+    def _reading(self, name: SettingName) -> Iterator[None]:
+        """Ignore the refusal to show a skipped setting, so that the key needs no permission for it."""
+        try:
+            with suppress(Unsupported):
+                yield
         except RequestFailed as error:
             if error.is_transient or name not in self._skipped:
                 raise
-        return None
-
-
-def acl_rank(acl: str | None) -> int:
-    """Return a number that grows with what a bucket's ACL allows everyone; 0 unless it is a public canned one."""
-    return {"public-read": 1, "public-read-write": 2}.get(acl or "", 0)
-
-
-def _is_open(access: _Access) -> bool:
-    return admits_visitors(access.policy) or acl_rank(access.acl) > 0
-
-
-def _policy_in_effect(ours: _Access, theirs: _Access) -> str | None:
-    """Return the policy that would do on the target what the source's does under its public access block."""
-    return withdrawn(ours.policy, ours.policy, None) if ours.is_restricted and not theirs.is_restricted else ours.policy
-
-
-def _opening_command(bucket: str, name: SettingName, wanted: Any) -> str:
-    if name is _ACL:
-        return f"`aws s3api put-bucket-acl --bucket {bucket} --acl {wanted}`"
-    if wanted is None:
-        return f"`aws s3api delete-bucket-policy --bucket {bucket}`"
-    return f"`dynafs policy set {bucket} FILE` or `aws s3api put-bucket-policy`, with the source's policy"
