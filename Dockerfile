@@ -11,6 +11,10 @@ RUN python -m pip wheel --no-cache-dir --require-hashes --wheel-dir /wheels -r r
 COPY pyproject.toml README.md LICENSE ./
 COPY dynafs ./dynafs
 RUN python -m pip wheel --no-deps --no-build-isolation --wheel-dir /wheels .
+# The images copy only the installed files, because a layer with the wheels would keep its size after their removal.
+# Without --ignore-installed, they would lack any package that the build tools have brought into this stage.
+RUN python -m pip install --no-cache-dir --no-index --find-links /wheels --root /installed --ignore-installed \
+    --no-warn-script-location "dynafs[s3,mirror]"
 
 # In place of MinIO's image: docker build --target minio -t dynafs-minio .
 # It runs as root, since Docker makes missing bind mounts as root. `user:` works on a directory of that user.
@@ -18,8 +22,7 @@ FROM ${BASE} AS minio
 # Health checks call curl. Start scripts expect sh to be bash, as in: sh -c 'mkdir -p /data/{a,b} && ...'
 RUN apt-get update && apt-get install --yes --no-install-recommends curl && rm -r /var/lib/apt/lists/* \
     && ln -sf bash /bin/sh
-COPY --from=build /wheels /wheels
-RUN python -m pip install --no-cache-dir --no-index --find-links /wheels "dynafs[s3,mirror]" && rm -r /wheels
+COPY --from=build /installed /
 COPY configs/minio-image/ /usr/bin/
 VOLUME /data
 # S3 alone: proxies and CI services choose among the exposed ports.
@@ -27,16 +30,15 @@ EXPOSE 9000
 STOPSIGNAL SIGTERM
 # For other commands, such as `docker exec CONTAINER dynafs status`. The server takes its directory from its arguments.
 ENV DYNAFS_DATA=/data
-HEALTHCHECK --interval=2s --timeout=5s --start-period=10s --retries=5 CMD ["mc", "ready", "local"]
+HEALTHCHECK --interval=2s --timeout=20s --start-period=10s --retries=5 CMD ["mc", "ready", "local"]
 ENTRYPOINT ["/usr/bin/docker-entrypoint.sh"]
 CMD ["server", "/data"]
 
-# Run: those wheels, an unprivileged user, one volume. It is the last stage, so that `docker build .` gives this image.
+# Run: the installed files, an unprivileged user, one volume. It is the last stage, so that `docker build .` gives this image.
 FROM ${BASE}
 RUN groupadd --gid 10001 dynafs && useradd --uid 10001 --gid dynafs --no-create-home dynafs \
     && mkdir -m 700 /data && chown dynafs:dynafs /data
-COPY --from=build /wheels /wheels
-RUN python -m pip install --no-cache-dir --no-index --find-links /wheels "dynafs[s3,mirror]" && rm -r /wheels
+COPY --from=build /installed /
 USER dynafs
 VOLUME /data
 # HTTP, S3, peers, gossip.
@@ -45,14 +47,14 @@ STOPSIGNAL SIGTERM
 # `serve --config FILE` ignores both. For a node per disk, set DYNAFS_DATA=/disks/a:/disks/b.
 ENV DYNAFS_DATA=/data DYNAFS_LISTEN=::
 # Probes DYNAFS_HEALTH_URL, else the address that the node has recorded, else the default one. The certificate is not
-# verified, and no proxy is used: the check stays inside the container.
-HEALTHCHECK --interval=2s --timeout=2s --start-period=10s --retries=5 \
+# verified, and no proxy is used: the check stays inside the container. On a busy machine, Python alone takes seconds to start.
+HEALTHCHECK --interval=2s --timeout=20s --start-period=10s --retries=5 \
     CMD ["python", "-c", "import json, os, ssl, urllib.request as u; \
 given = os.environ['DYNAFS_DATA']; \
 files = [data + '/managed/endpoint.json' for data in (given, *given.split(':'))]; \
 found = next((json.load(open(file)) for file in files if os.path.exists(file)), {'url': 'http://127.0.0.1:8080'}); \
 node = found.get('machine_url') or found['url']; \
 direct = u.build_opener(u.ProxyHandler({}), u.HTTPSHandler(context=ssl._create_unverified_context())); \
-direct.open(os.environ.get('DYNAFS_HEALTH_URL') or node + '/healthz', timeout=2)"]
+direct.open(os.environ.get('DYNAFS_HEALTH_URL') or node + '/healthz', timeout=10)"]
 ENTRYPOINT ["dynafs"]
 CMD ["serve"]

@@ -55,6 +55,8 @@ PROJECT = "dynafs-test"
 NODES = {"n1": 8081, "n2": 8082, "n3": 8083}
 PARTS = ("cluster", "minio")
 MINIO_IMAGE = "dynafs-minio"
+#: apt replaces its own records, and may upgrade a library of the base.
+DEAD_MB_MAX = 20
 
 
 class Docker:
@@ -324,10 +326,24 @@ def follow_readme(docker: Docker) -> None:
     check("they print a key with the published S3 address", "https://127.0.0.1:8481" in output)
 
 
+def check_layers(docker: Docker, image: str) -> None:
+    """A file that a later layer removes still counts towards the size of an image."""
+
+    def dead_bytes(name: str) -> int:
+        size = docker.run("docker", "inspect", "-f", "{{.Size}}", name)
+        command = ["docker", "run", "--rm", "--network=none", "--user=0", "--entrypoint=find", name]
+        files = docker.run(*command, "/", "-xdev", "-type", "f", "-printf", "%s\n")
+        return int(size) - sum(map(int, files.split()))
+
+    dead_mb = (dead_bytes(image) - dead_bytes(BASE)) / 1e6
+    check(f"the layers of {image} hold {dead_mb:.0f} MB of removed files", dead_mb < DEAD_MB_MAX)
+
+
 def check_cluster(docker: Docker) -> None:
     docker.run("docker", "build", "--network", "host", "-t", "dynafs:latest", str(ROOT))
     user = docker.run("docker", "inspect", "-f", "{{.Config.User}}", "dynafs:latest").strip()
     check("docker build of the unmodified Dockerfile gives the unprivileged image", user == "dynafs")
+    check_layers(docker, "dynafs:latest")
     copy_configs()
     # A run that was killed leaves its containers and volumes.
     docker.compose("--profile", "more", "down", "-v", "-t", "0")
@@ -350,6 +366,7 @@ def build_and_exercise(parts: Sequence[str], *, is_local: bool) -> None:
         if names := minio_checks(parts):
             docker.run("docker", "build", "--network", "host", "--target", "minio", "-t", MINIO_IMAGE, str(ROOT))
             print_step("built the target minio")
+            check_layers(docker, MINIO_IMAGE)
             check_image(MINIO_IMAGE, names, docker.environment)
     finally:
         docker.stop()
