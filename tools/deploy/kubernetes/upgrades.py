@@ -1,6 +1,8 @@
 """Checks of `helm install` and `helm upgrade`."""
 
 import re
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from tools.deploy.kubernetes.release import Release
 from tools.deploy.processes import refusal, wait_until
@@ -64,17 +66,27 @@ def hook(release: Release) -> None:
         release.upgrade(DEMANDING, "--wait", "--timeout=10m")
 
 
+@contextmanager
+def _broken_pod(release: Release) -> Iterator[None]:
+    """Give the only pod an invalid setting, and expect it to work again after the block."""
+    release.upgrade("settings.log.level=loud", release.guide.command("--no-hooks"))
+    release.run("kubectl wait --for condition=Ready=false pod/dynafs-0 --timeout=120s")
+    yield
+    release.run("kubectl delete pod dynafs-0 --ignore-not-found")
+    release.wait_until_whole()
+
+
 def single(release: Release) -> None:
-    """A single pod without TLS is kept from a mistyped setting, and can be repaired if it got one."""
+    """A single pod without TLS is kept from a mistyped setting, and can be rolled back or repaired if it got one."""
     release.scheme = "http"
     release.install(f"{release.guide.command('replicas=1')},tls.existingSecret=,{release.guide.command('plainHttp')}")
     with release.load.during("a refused upgrade"):
         _expect_refusal(release, "settings.log.levle=debug", "levle")
-    release.upgrade("settings.log.level=loud", release.guide.command("--no-hooks"))
-    release.run("kubectl wait --for condition=Ready=false pod/dynafs-0 --timeout=120s")
-    release.upgrade("settings.log.level=info")
-    release.run("kubectl delete pod dynafs-0 --ignore-not-found")
-    release.wait_until_whole()
+    with _broken_pod(release):
+        release.run(release.guide.command("helm rollback").replace("REVISION", "1"))
+        assert "levle" not in release.run("helm get values dynafs"), "the rollback has installed the refused revision"
+    with _broken_pod(release):
+        release.upgrade("settings.log.level=info")
 
 
 def encryption(release: Release) -> None:
