@@ -167,6 +167,7 @@ class MemberFinder:
             guess = joined(host, split_address(known)[1])
             # The peer's name already means that host on its own machine, so a DNS cache here is probably outdated.
             # That is not so behind a tunnel, nor on a clone that resolves the name to the original.
+            # A clone that resolves it to itself looks the same, until `Duplicates` finds the original.
             has_moved = has_host_name(known) and peer.address == guess
             introduce = self._pool.introduce if has_moved else self.on_members
             introduce({node: guess}, Source.CALL)

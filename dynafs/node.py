@@ -33,8 +33,10 @@ from dynafs.observe.failures import Failures
 from dynafs.peers import PeerListener, PeerPool
 from dynafs.peers.announced_limits import AnnouncedLimits
 from dynafs.peers.asking import ask_at
+from dynafs.peers.connection import FramedConnection
 from dynafs.peers.credentials import Credentials, Judge
 from dynafs.peers.duplicates import STARTED_TWICE, Duplicates
+from dynafs.peers.own_claim import OwnClaim
 from dynafs.ports import Answer
 from dynafs.ring import Member, Ring, place
 from dynafs.ring.machines import Location
@@ -80,7 +82,7 @@ class Node:
 
         settings: the node's settings, which must have been checked.
         wire_version: the version of the messages that the node sends.
-        restart: stops the node and starts it again. It is called when an operator orders a restart.
+        restart: stops the node and starts it again. An operator can order that, and `OwnClaim` may need it.
         """
         self.settings = settings
         self._wire_version = wire_version
@@ -156,10 +158,10 @@ class Node:
         credentials = self._credentials(self._ring_digest, identity, self.keys.judge)
         credentials.announced = AnnouncedLimits(self.limits)
         credentials.name_process(await resolved_address(settings))
-        self._duplicates = Duplicates(settings.timeouts)
-        credentials.admit = self._duplicates.admit
-        credentials.is_duplicate = lambda: self._duplicates.is_refused(name)
         self.pool = PeerPool(credentials, {}, settings.timeouts, clock, settings.limits.peer_calls_max)
+        self._duplicates = Duplicates(
+            settings.timeouts, self._listed_members(), lambda: ground.register.view.addresses, self.pool.probe
+        )
         generation = directory.identity.generation
         remains = Remains(directory.path, directory.index_home)
         ground = self._ground(generation, caller, remains)
@@ -191,6 +193,9 @@ class Node:
         name = self.settings.node.name
         register = self.services.register
         credentials.ring_version = lambda: register.state.version
+        self._claim = OwnClaim(credentials, self._duplicates, self.status.restart)
+        credentials.admit = self._admit
+        credentials.is_duplicate = lambda: self._duplicates.is_refused(name)
         credentials.on_key_refused = self._on_key_refused
         credentials.wire_version_min = lambda: wire_version_min(register.state)
         credentials.on_accepted = lambda peer: register.note_later_ring(name, peer.node, peer.ring_version)
@@ -210,8 +215,27 @@ class Node:
         self.services.start()
         self._finder.start_search(self._ask_at)
         if settings.node.advertise or settings.node.machine:
-            self.own_address = OwnAddress(name, settings.node.advertise, self.services.consensus, self.status.location)
+            self._publish_address(settings.node.advertise)
+        register.observe(self._restore_address)
         await self._finder.meet_peers()
+
+    def _publish_address(self, address: str) -> None:
+        if not hasattr(self, "own_address"):
+            name = self.settings.node.name
+            self.own_address = OwnAddress(name, address, self.services.consensus, self.status.location)
+        self.own_address.address = address
+
+    def _restore_address(self, before: RingState, state: RingState) -> None:
+        """Replace an address that a copy of this node has put into the ring, since members that joined go by it."""
+        node = self.settings.node
+        addresses = {one.address for one in (*before.ring.members, *state.ring.members) if one.node == node.name}
+        if len(addresses) > 1 and not node.advertise:
+            self._publish_address(self._listed_members().get(node.name, ""))
+
+    def _listed_members(self) -> dict[str, str]:
+        members = self.settings.cluster.members
+        # A sole founder lists itself wherever it runs, and so would its copy.
+        return {member.node: member.address for member in members} if len(members) > 1 else {}
 
     def _protect_index(self, directory: DataDirectory) -> None:
         """Keep outside the index what is needed after its loss: the ring, and checkpoints."""
@@ -324,11 +348,17 @@ class Node:
         if state.keys.gossip_salt != before.keys.gossip_salt:
             self.gossip.change_salt(state.keys.gossip_salt)
 
+    def _admit(self, peer: Hello, connection: FramedConnection) -> None:
+        self._duplicates.admit(peer, connection)
+        self._claim.note_connection(peer, connection)
+
     def _on_key_refused(self, peer: Hello, refusal: Refusal) -> None:
-        if STARTED_TWICE in refusal.reason:
-            self._duplicates.note_refusal(self.settings.node.name, refusal.reason)
         # A node that this one would refuse, such as an expelled one, must not be able to stop it.
-        elif not self.keys.problem(peer.node, peer.key):
+        if self.keys.problem(peer.node, peer.key):
+            return
+        if STARTED_TWICE in refusal.reason:
+            self._claim.note_refusal(peer.node, refusal.reason)
+        else:
             self.services.register.note_refusal(peer.node, refusal.ring_version, refusal.reason)
 
     def _client_address(self) -> str:
@@ -346,7 +376,8 @@ class Node:
             await self.services.commit_service.finish(min(timeouts.shutdown_s, self.limits.forwarding_s))
             await self.listener.dismiss_callers(min(timeouts.shutdown_s, timeouts.ping_timeout_s))
         await self._close("own_address", "_finder", "listener", "services", "webhooks", "pool")
-        await self._close("ring_file", "store")
+        # A ring that arrived meanwhile may have started `own_address` again.
+        await self._close("own_address", "ring_file", "store")
         log.info("node.stopped")
 
     async def _close(self, *parts: str) -> None:

@@ -26,7 +26,7 @@ class OwnAddress:
         """
         self._location = location
         self._me = me
-        self._address = address
+        self.address = address
         self._consensus = consensus
         self._task = supervised("publication of the address", self._run)
 
@@ -41,10 +41,10 @@ class OwnAddress:
     def _corrected(self, state: RingState) -> RingState | None:
         """Return the next ring state with the right address, or else the right location; None if none is due."""
         members = state.ring.members
-        is_outdated = any(member.node == self._me and member.address != self._address for member in members)
-        if self._address and is_outdated and state.step is Step.STABLE:
+        is_outdated = any(member.node == self._me and member.address != self.address for member in members)
+        if self.address and is_outdated and state.step is Step.STABLE:
             members = tuple(
-                replace(member, address=self._address) if member.node == self._me else member for member in members
+                replace(member, address=self.address) if member.node == self._me else member for member in members
             )
             return replace(state.renewed(), ring=replace(state.ring, members=members))
         if self._me in state.ring.zones:

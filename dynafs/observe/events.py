@@ -62,7 +62,7 @@ CATALOGUE = {
     "node.resumed": "the node is back in service",
     "node.put_out": "members have been put out: settings and garbage collection no longer wait for them",
     "node.returned": "the node was out, has reviewed its records, and is in again",
-    "node.restarting": "the node restarts at an operator's request",
+    "node.restarting": "the node restarts at an operator's request, or to take its place back from a copy",
     "gossip.address_found": "the node replaced the address that it had guessed for gossip by the one that a peer sees",
     "gossip.doubted": "a peer does not reply to gossip; reads try it last",
     "gossip.moved": "the node's previous gossip port is in use; it chose another one",

@@ -33,6 +33,8 @@ class FramedConnection(FrameStream):
         #: loop time at which the peer last showed that it is there
         self.heard_at = self._loop.time()
         self.is_proved = False
+        #: the HOST:PORT that this node has called, with its name unresolved; empty if the peer has called
+        self.dialled = ""
         #: None unless the peer sends receipts
         self._outbox: Outbox | None = None
         self._inbox = Inbox()

@@ -76,6 +76,10 @@ class Credentials:
         """Let peers tell this process from others of the same node. A long address is cut to fit the first frame."""
         self.me = msgspec.structs.replace(self.me, process=self._clock.random_bytes(8), address=address[:100])
 
+    def declare_copy(self, lost_address: int) -> None:
+        """Tell peers from now on that this process is a copy. For the argument, see `Hello`."""
+        self.me = msgspec.structs.replace(self.me, lost_address=lost_address)
+
     def calling(self, callee: str, lane: str) -> CallerHandshake:
         """Return the handshake for an outgoing connection.
 

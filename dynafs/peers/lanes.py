@@ -53,6 +53,7 @@ class Dialer:
 
     async def open(self, connection: CallerConnection, address: str, *, is_bulk: bool = False) -> str:
         """Connect to HOST:PORT, and prove both sides; return why that failed, empty when the connection stands."""
+        connection.dialled = address
         problem = "given up"
         timeout_s = self._timeouts.connect_s
         if is_bulk:
@@ -137,6 +138,7 @@ class ControlLane:
         self._hurry = asyncio.Event()
         #: set when the first attempt to connect has ended, either way
         self.tried = asyncio.Event()
+        self._probe: asyncio.Task[None] | None = None
         self._task = supervised(f"connection to {node}", self._keep_connected)
 
     @property
@@ -158,6 +160,16 @@ class ControlLane:
         if self._whereabouts.note(address, source):
             self.missed_at = []
             self.hurry()
+
+    def probe(self, address: str) -> None:
+        """Shake hands once with whichever process of the peer is at an address, unless a probe is under way."""
+
+        async def call() -> None:
+            with reporting(f"check of the address of {self.node}"):
+                await self._answers_at(address)
+
+        if self._probe is None or self._probe.done():
+            self._probe = asyncio.create_task(call())
 
     async def _keep_connected(self) -> None:
         pauses = self._dialer.pauses()
@@ -263,7 +275,7 @@ class ControlLane:
     async def close(self) -> None:
         """Close the connection, and open none."""
         connection = self.connection
-        await cancel_and_wait(self._task)
+        await cancel_and_wait(self._task, *filter(None, [self._probe]))
         if connection is not None:
             connection.close()
 

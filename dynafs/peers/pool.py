@@ -148,6 +148,11 @@ class PeerPool:
         for lane in self._lanes.get(node, ()):
             lane.hurry()
 
+    def probe(self, node: str, address: str) -> None:
+        """Shake hands with a peer at this address, even if it is connected elsewhere."""
+        if lanes := self._lanes.get(node):
+            lanes[0].probe(address)
+
     def _refresh(self, node: str) -> None:
         """A connection stands or ended."""
         control, bulk = self._lanes[node]

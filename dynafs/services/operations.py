@@ -25,7 +25,7 @@ from dynafs.admin.status.absence_problems import hidden_problems
 from dynafs.admin.status.bucket_problems import with_quorums
 from dynafs.admin.status.changes import Changes
 from dynafs.admin.status.fork_problems import split_problem, unmet_problem
-from dynafs.admin.status.link_problems import STOP_DUPLICATE
+from dynafs.admin.status.link_problems import duplicate_problem
 from dynafs.admin.status.orphan_problems import orphan_problems
 from dynafs.admin.status.past_losses import PastLosses
 from dynafs.admin.status.ring_problems import access_key_problems, detour_problems, refusal_problem, setting_problems
@@ -240,7 +240,7 @@ class OperationServices(PlacementServices):
         """Only an operator ends the further ones, so they are not for `ring check`, on which rolling restarts wait."""
         assertions = assertion_problems(self.cluster.me, self._ground.failed_assertions())
         return [
-            *(Problem("degraded", text, STOP_DUPLICATE) for text in self._ground.duplicates()),
+            *map(duplicate_problem, self._ground.duplicates()),
             *self.own_problems(),
             *self._past_losses.problems(),
             *self._losses.problems(),

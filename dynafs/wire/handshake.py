@@ -46,6 +46,8 @@ SEALS = ("auto", "always", "never")
 #: The key of the handshake is another one than that of gossip.
 KEY_PURPOSE = b"dynafs peers"
 REASON_LENGTH_MAX = 200
+#: A reason that a peer has signed may name three addresses, which the refused node needs in full.
+SIGNED_REASON_LENGTH_MAX = 800
 #: Release fdb88d9 has another handshake. It calls with a PlainHello, and refuses an Exchange with this reason.
 _PLAIN_LISTENER_REASON = "a handshake message cannot be decoded: Invalid value 'Exchange'"
 _FULL_STOP = "does not seal connections; stop all nodes and start them with the new version (see the upgrade notes)"
@@ -78,6 +80,8 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     process: a random id that changes at each start of a node. Commands and earlier releases leave it empty.
     address: the node's own address, as its own machine resolves it.
     is_duplicate: whether a peer has just refused this process in favour of another process of the same node.
+    lost_address: the checksum of the node's listed address, if a peer has ever found another process there while this
+        one ran; else 0. The address itself might not fit the first frame.
     """
 
     wire_version: int
@@ -95,6 +99,7 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     process: bytes = b""
     address: str = ""
     is_duplicate: bool = False
+    lost_address: int = 0
 
 
 class SessionCiphers(NamedTuple):
@@ -173,7 +178,7 @@ class CallerHandshake:
                 reason = message.reason[:REASON_LENGTH_MAX]
                 if self.theirs is not None and message.ring_version:
                     _check_key(self.theirs, b"listener", self._noise.digest, message.signature)
-                    self.key_refusal = Refusal(reason, message.ring_version)
+                    self.key_refusal = Refusal(message.reason[:SIGNED_REASON_LENGTH_MAX], message.ring_version)
                 raise RemoteProtocolError(f"refused by the node: {reason}")
             case _:
                 raise RemoteProtocolError(f"{type(message).__name__} out of order in the handshake")

@@ -60,9 +60,12 @@ async def test_the_later_process_is_refused_and_the_status_names_both(cluster, h
     assert not list((cluster.path / "n3").glob("aside-*"))
 
 
-async def test_a_refused_copy_takes_over_once_the_original_has_stopped(cluster):
+async def test_a_refused_copy_takes_over_when_it_is_restarted_after_the_original_has_stopped(cluster):
     await start_clone(cluster)
+    await wait_for(cluster, "status", "started twice", "clone")
     await cluster.stop("n3")
+    await cluster.stop("clone")
+    await start_clone(cluster)
     await until(lambda: cluster.nodes["n1"].pool.is_up("n3") and cluster.nodes["clone"].services.disk.is_serving)
     assert await request(cluster, "n1", "/v1/files/demo/old?r=3") == (200, b"old")
     await wait_for(cluster, "status", "^(?!.*twice).*Next")
@@ -81,7 +84,7 @@ async def test_a_restarted_peer_waits_for_the_original_although_the_clone_calls_
     assert not cluster.nodes["clone"].pool.is_up("n1")
 
 
-async def test_a_silent_node_can_move_and_its_former_process_needs_a_restart(tmp_path):
+async def test_a_silent_node_can_move_and_its_former_process_restarts(tmp_path):
     """That process would not notice that it lacks the writes which its successor has acknowledged."""
     cluster = ProcessCluster(tmp_path, 3, room=4, **QUICK)
     try:
@@ -99,9 +102,7 @@ async def test_a_silent_node_can_move_and_its_former_process_needs_a_restart(tmp
         with cluster.frozen("n3"):
             await cluster.start("n4")
             await cluster.stop("n4")
-        await wait_for(cluster, "status", f"n3 was started twice: at {address}, .*Next: .*restart")
-        assert (await request(cluster, "n3", "/v1/files/demo/new", "PUT", data=b"new"))[0] == 503
-        await cluster.stop("n3")
-        await cluster.start("n3")
+        await until(lambda: "node.rolled_back" in cluster.log("n3").read_text().partition("node.restarting")[2])
+        await wait_for(cluster, "status", "^(?!.*twice).*Next")
     finally:
         await cluster.stop()

@@ -86,6 +86,10 @@ class Machine(Namespaces):
             self._process.kill()
             await self._process.wait()
 
+    async def stop(self):
+        self._process.terminate()
+        assert await self._process.wait() == 0, self.log
+
     @property
     def log(self):
         return self._log.read_text()

@@ -106,6 +106,7 @@ def test_largest_hello_fits_the_frame_of_a_stranger():
     cluster, names = "c" * NODE_LENGTH_MAX, [letter * NODE_LENGTH_MAX for letter in "abcde"]
     caller = node(names[0], cluster)
     caller.name_process("h" * 253 + ":65535")
+    caller.declare_copy(0xFFFFFFFF)
     others = [{"request_s": 9.0}, {"grace_s": 9999.0}, {"ping_interval_s": 9.0}, {"request_s": 8.0}]
     for name, settings in zip(names[1:], others, strict=True):
         meet(caller, node(name, cluster, **settings))

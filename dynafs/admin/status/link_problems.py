@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterator
 from dynafs.admin.survey.node_health import Survey
 from dynafs.api.operating.status import Problem
 from dynafs.errors.names import in_order, name_list
+from dynafs.peers.duplicates import IS_COPY, MUST_RESTART
 
 NAMED_ADDRESSES_MAX = 3
-STOP_DUPLICATE = "stop the refused process; or, to keep it, stop the other, and restart the refused one"
 
 
 def dialled(survey: Survey, nodes: Collection[str]) -> str:
@@ -21,6 +21,17 @@ def dialled(survey: Survey, nodes: Collection[str]) -> str:
     # Without punctuation, an error is part of a remark with a figure, so its changes send no message to webhooks.
     named = [f"{address} ({re.sub(r'[,;:] ', ' - ', error)})" for address, error in errors.items()]
     return f"; dialled {', '.join(named[:NAMED_ADDRESSES_MAX])}" if named else ""
+
+
+def duplicate_problem(refusal: str) -> Problem:
+    """Return the problem of a node that was started twice. The refused process may be the real one."""
+    if IS_COPY in refusal:
+        step = "stop the refused process that is not at the listed address; if the node there is stopped, start it"
+    elif MUST_RESTART in refusal:
+        step = "restart the refused process; stop the other one"
+    else:
+        step = "find out which process is the copy, and stop it; restart the other one if it stays refused"
+    return Problem("degraded", refusal, f"{step}; keep both data directories until the cluster is healthy")
 
 
 def link_problems(survey: Survey) -> Iterator[Problem]:
