@@ -6,8 +6,8 @@ Rule: a regular file is written under a random name in the same directory, reada
 existing file or link is opened). When it is complete, it replaces the destination and takes over its mode. A symbolic
 link is followed, not replaced. Devices, FIFOs and standard output are written to directly.
 
-A rename can reach the disk before the contents do, and a power cut then leaves an empty file. So a draft is synced
-before it replaces anything.
+A rename can reach the disk before the contents do, and a power cut then leaves an empty file. A write can also
+fail after it has returned. So a draft is synced before it gets its name.
 """
 
 import asyncio
@@ -21,7 +21,7 @@ from contextlib import asynccontextmanager, contextmanager, suppress
 from pathlib import Path
 from secrets import token_hex
 
-from dynafs.client.durability import sync_file
+from dynafs.client.durability import sync_file, sync_names
 from dynafs.client.portable import IS_WINDOWS, OPEN_FLAGS, is_file_name
 from dynafs.config.path_checks import is_dir, is_file, is_symlink
 
@@ -82,20 +82,24 @@ def local_path(destination: str | None, path: str) -> Path:
 
 
 @asynccontextmanager
-async def open_destination(path: Path | None, *, syncs_new: bool = False) -> AsyncIterator[Destination]:
+async def open_destination(path: Path | None, *, unsynced: list[Path] | None = None) -> AsyncIterator[Destination]:
     """Open a path for writing, or standard output if the path is None.
 
-    A regular file appears at the path only when the block ends without an exception.
+    A regular file appears at the path only when the block ends without an exception. It is then on the disk.
 
-    syncs_new: see `synced_draft`.
+    unsynced: if given, a regular file's path is added to it, and the caller has to pass it to `sync_names`.
 
     Raises OSError.
     """
     descriptor = os.dup(1) if path is None else await _open_stream(path)
     if descriptor is None:
         assert path is not None
-        async with synced_draft(path, syncs_new=syncs_new) as destination:
+        async with synced_draft(path) as destination:
             yield destination
+        if unsynced is None:
+            await asyncio.to_thread(sync_names, [_link_target(path)])
+        else:
+            unsynced.append(_link_target(path))
         return
     try:
         yield Destination(descriptor, "standard output" if path is None else str(path))
@@ -129,17 +133,15 @@ async def _open_stream(path: Path) -> int | None:
 
 @asynccontextmanager
 async def synced_draft(
-    path: Path, *, follows_link: bool = True, syncs_new: bool = False, check: Callable[[], None] = lambda: None
+    path: Path, *, follows_link: bool = True, check: Callable[[], None] = lambda: None
 ) -> AsyncIterator[Destination]:
-    """Write a file as `draft` does, but sync it to the disk before it replaces another one.
+    """Write a file as `draft` does, but sync its contents before it appears. The caller has to sync its name.
 
-    syncs_new: sync the file even if it replaces nothing.
     check: called just before the rename. It raises if the file at `path` has to stay.
     """
     with draft(path, follows_link=follows_link) as destination:
         yield destination
-        if syncs_new or is_file(path):
-            await destination.sync()
+        await destination.sync()
         check()
 
 
@@ -151,16 +153,13 @@ def draft(path: Path, *, follows_link: bool = True) -> Iterator[Destination]:
 
     Raises OSError.
     """
-    if follows_link:
-        place = path.resolve() if _stat(path) is not None else _link_target(path)
-    else:
-        place = path.parent.resolve() / path.name
+    place = _link_target(path) if follows_link else path.absolute()
     found = place.stat() if is_file(place) else None
     if found is not None and not is_symlink(place) and not os.access(place, os.W_OK, effective_ids=not IS_WINDOWS):
         raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), str(path))
     directory = _open_directory(place.parent)
     final = place if directory is None else Path(place.name)
-    name = final.with_name(f".{token_hex(8)}.part")
+    name = final.with_name(draft_name())
     try:
         descriptor = _create(name, directory, place)
         try:
@@ -178,6 +177,11 @@ def draft(path: Path, *, follows_link: bool = True) -> Iterator[Destination]:
             os.close(directory)
 
 
+def draft_name() -> str:
+    """Return a new name for an unfinished download."""
+    return f".{token_hex(8)}.part"
+
+
 def _open_directory(path: Path) -> int | None:
     """Return a descriptor that keeps a draft in its directory when that is renamed; None to use paths instead."""
     if IS_WINDOWS:  # which renames no directory with an open file in it
@@ -190,16 +194,17 @@ def _open_directory(path: Path) -> int | None:
         return None
 
 
-def _stat(path: Path) -> os.stat_result | None:
+def _stat(path: Path, *, follows_link: bool = True) -> os.stat_result | None:
     try:
-        return path.stat()
+        return path.stat(follow_symlinks=follows_link)
     except FileNotFoundError:
         return None
 
 
 def _link_target(path: Path) -> Path:
-    """Return the target of a dangling symbolic link, else the path."""
-    return path.resolve() if is_symlink(path) else path.parent.resolve() / path.name
+    """Return where a path leads, also through a dangling symbolic link."""
+    is_taken = _stat(path) is not None or is_symlink(path)
+    return path.resolve() if is_taken else path.parent.resolve() / path.name
 
 
 def _create(name: Path, directory: int | None, place: Path) -> int:
@@ -230,8 +235,8 @@ def _take_mode(descriptor: int, found: os.stat_result | None) -> None:
 
 def _replace(name: Path, final: Path, directory: int | None, place: Path) -> None:
     """Rename the draft to its final path, unless something other than a regular file or link is there by now."""
-    found = None if is_symlink(place) else _stat(place)
-    if found is not None and not stat.S_ISREG(found.st_mode):
+    found = _stat(place, follows_link=False)
+    if found is not None and not (stat.S_ISREG(found.st_mode) or stat.S_ISLNK(found.st_mode)):
         raise OSError(errno.EEXIST, "it is no longer a regular file", str(place))
     try:
         os.replace(name, final, src_dir_fd=directory, dst_dir_fd=directory)

@@ -5,7 +5,7 @@ import os
 import posixpath
 from asyncio import to_thread
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, nullcontext, suppress
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -18,6 +18,7 @@ from fsspec.utils import isfilelike
 
 from dynafs.client import DynafsClient, Prefix
 from dynafs.client.destination import open_destination
+from dynafs.client.durability import syncing_names
 from dynafs.client.folders import DENIED, is_confined_to
 from dynafs.client.hedged_file import read_all
 from dynafs.client.portable import folded, folds_names, is_file_name
@@ -216,7 +217,10 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
     async def _get(self, rpath: Any, lpath: Any, *arguments: Any, **options: Any) -> Any:
         """Tell `_get_file` which part of a local path the caller chose; the rest comes from the bucket."""
         root = make_path_posix(lpath).rstrip("/") if isinstance(lpath, str | os.PathLike) else None
-        return await super()._get(rpath, lpath, *arguments, root=root, taken={}, sources={}, **options)
+        async with syncing_names() as unsynced:
+            return await super()._get(
+                rpath, lpath, *arguments, root=root, taken={}, sources={}, unsynced=unsynced, **options
+            )
 
     async def _get_file(
         self,
@@ -228,16 +232,18 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
         taken: dict[str, str] | None = None,
         sources: dict[str, str] | None = None,
         *,
+        unsynced: list[Path] | None = None,
         version: str = "",
         version_id: str | None = None,
         **options: Any,
     ) -> None:
-        """Download one file. The local file appears only when it is complete.
+        """Download one file. The local file appears only when it is complete and on the disk.
 
         outfile: an open file to write to instead.
         root: the part of the local path that the caller chose.
         taken: the local names that the same `get` call has used, by their folded form.
         sources: the remote path of each local path in the same call.
+        unsynced: the local paths whose names that call syncs at its end.
         version, version_id: see `_cat_file`.
         """
         refuse_selectors(options, "get")
@@ -253,13 +259,15 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
             raise ValueError(f"{path!r} would take the local name of {other!r}; download it on its own")
         local = user_path(lpath)
         await to_thread(local.parent.mkdir, parents=True, exist_ok=True)
-        try:
-            async with self._as_file(path), open_destination(local) as file:
-                await download(file.write)
-        except (FileNotFoundError, IsADirectoryError):
-            if version or version_id or not await self._stands_for_folder(path):
-                raise
-            await to_thread(local.mkdir, exist_ok=True)
+        async with syncing_names() if unsynced is None else nullcontext(unsynced) as created:
+            try:
+                async with self._as_file(path), open_destination(local, unsynced=created) as file:
+                    await download(file.write)
+            except (FileNotFoundError, IsADirectoryError):
+                if version or version_id or not await self._stands_for_folder(path):
+                    raise
+                await to_thread(local.mkdir, exist_ok=True)
+                created.append(await to_thread(local.resolve))
 
     async def _check_name(self, path: str, root: Path, below: str, taken: dict[str, str]) -> None:
         """Raise ValueError if a file's local name is invalid, or collides with that of another file.

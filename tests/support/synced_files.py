@@ -30,9 +30,10 @@ class SyncedFiles:
         return sync
 
     def _following_rename(self, call):
-        def rename(source, target):
-            self.at_rename[Path(target).resolve()] = self.unsynced(Path(source))
-            call(source, target)
+        def rename(source, target, **directories):
+            if not directories:
+                self.at_rename[Path(target).resolve()] = self.unsynced(Path(source))
+            call(source, target, **directories)
 
         return rename
 

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from dynafs.cli.files import directions
+from dynafs.client import durability
 from dynafs.client.durability import sync_file_system
 from tests.cli.test_folders import files_in, make_folder
 from tests.support.local_cluster import shares_cluster
@@ -91,16 +91,16 @@ async def test_a_download_replaces_a_file_only_once_it_is_on_the_disk(ways, tmp_
 
 
 async def test_a_tree_shares_its_syncs(ways, own_bucket, tmp_path, on_sync, monkeypatch):
-    """Replaced files wait for the disk together. All new ones take one sync, before anything is deleted."""
+    """Files wait for the disk together. All their names take one sync, before anything is deleted."""
     old = {f"replaced-{number}": b"old" for number in range(20)}
     new = dict.fromkeys([*old, "added-1", "added-2"], b"new")
     for path, contents in new.items():
         await ways.direct.put(own_bucket, path, contents)
     here = make_folder(tmp_path / "here", old | {"surplus": b""})
-    together = Barrier(len(old), timeout=30)
+    together = Barrier(len(new), timeout=30)
     on_sync(lambda _: together.wait())
     synced = []
-    monkeypatch.setattr(directions, "sync_file_system", lambda root: synced.append(files_in(root)))
+    monkeypatch.setattr(durability, "sync_file_system", lambda root: synced.append(files_in(root)))
     for _ in range(2):
         await ways.command("sync", "--delete", own_bucket, here)
     assert synced == [new | {"surplus": b""}]

@@ -123,6 +123,12 @@ class Ways:
     async def fsspec_get(self, file, name, **options):
         await to_thread(self.fs.get, name, str(file), **options)
 
+    async def fsspec_get_file(self, file, name):
+        await to_thread(self.fs.get_file, name, str(file))
+
+    async def fsspec_get_folder(self, file, name):
+        await to_thread(self.fs.get, name.removesuffix("f"), str(file.parent), recursive=True)
+
     async def fsspec_cat(self, file, name, **options):
         file.write_bytes(await to_thread(self.fs.cat, name, **options))
 

@@ -1,7 +1,7 @@
 """Which files of a local folder and a folder of a bucket are equal."""
 
 import asyncio
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
 from typing import IO, NamedTuple
 
@@ -20,6 +20,8 @@ from dynafs.files.version import ETAG_DIGEST
 
 #: Local files that are read at the same time.
 READS_AT_ONCE = 4
+#: Small files that a thread compares in one call. Handing it a single one costs more than reading that.
+SMALL_FILES_PER_CALL = 64
 
 
 class Folder(NamedTuple):
@@ -88,10 +90,16 @@ class Comparison:
         """Return the names whose files are equal. Raises DynafsError."""
         equal: set[str] = set()
         doubtful: list[str] = []
+        small: list[str] = []
         for name, file in local.items():
             other = remote.get(name)
-            if other is not None and other.size_bytes == file.size_bytes:
-                (equal.add if self._checksums.find(name, file) == other.etag else doubtful.append)(name)
+            if other is None or other.size_bytes != file.size_bytes:
+                continue
+            if self._checksums.find(name, file) == other.etag:
+                equal.add(name)
+            elif other.headers.get(ENCRYPTION) != BY_CUSTOMER_KEY:  # whose ETag is random, and which cannot be read
+                needs_no_request = file.size_bytes <= CHUNK_SIZE_BYTES_MIN and "-" not in other.etag
+                (small if needs_no_request else doubtful).append(name)
 
         async def look(name: str) -> None:
             try:
@@ -107,20 +115,37 @@ class Comparison:
                 equal.add(name)
 
         await for_each(doubtful, look, READS_AT_ONCE)
+        return equal | await self._equal_small_names(small, local, remote)
+
+    async def _equal_small_names(
+        self, names: Sequence[str], local: Mapping[str, LocalFile], remote: Mapping[str, ListedFile]
+    ) -> set[str]:
+        equal: set[str] = set()
+
+        def is_equal(name: str) -> bool:
+            try:
+                return self._has_etag_of(local[name], remote[name])
+            except OSError:
+                return False  # the transfer reports it
+
+        async def look(start: int) -> None:
+            batch = names[start : start + SMALL_FILES_PER_CALL]
+            for name in await asyncio.to_thread(lambda: list(filter(is_equal, batch))):
+                self._checksums.keep(name, local[name], remote[name].etag)
+                equal.add(name)
+
+        await for_each(range(0, len(names), SMALL_FILES_PER_CALL), look, READS_AT_ONCE)
         return equal
 
     async def _is_equal(self, file: LocalFile, other: ListedFile) -> bool:
-        if other.headers.get(ENCRYPTION) == BY_CUSTOMER_KEY:
-            return False  # its ETag is random, and it cannot be read
         etag = other.etag
         if "-" in etag:  # of a multipart upload: it depends on part sizes that we do not know
+            await asyncio.to_thread(self._checksums.before_reading, file)
             with await asyncio.to_thread(Path(file.path).open, "rb") as opened:
                 return await self._has_chunks_of(opened, other)
-        if ETAG_DIGEST in other.headers:
-            return await asyncio.to_thread(etag_of_file, file.path, None) == etag
-        if await asyncio.to_thread(etag_of_file, file.path, self._chunk_size_bytes) == etag:
+        if await asyncio.to_thread(self._has_etag_of, file, other):
             return True
-        if file.size_bytes <= CHUNK_SIZE_BYTES_MIN:
+        if ETAG_DIGEST in other.headers:
             return False
         # A copy from another bucket has the chunks that it had there.
         stored = await self._client.stat(self._folder.bucket, other.path, version_id=self._folder.version_id_of(other))
@@ -128,6 +153,11 @@ class Comparison:
         return size_bytes != self._chunk_size_bytes and (
             await asyncio.to_thread(etag_of_file, file.path, size_bytes) == etag
         )
+
+    def _has_etag_of(self, file: LocalFile, other: ListedFile) -> bool:
+        self._checksums.before_reading(file)
+        chunk_size_bytes = None if ETAG_DIGEST in other.headers else self._chunk_size_bytes
+        return etag_of_file(file.path, chunk_size_bytes) == other.etag
 
     async def _has_chunks_of(self, opened: IO[bytes], other: ListedFile) -> bool:
         """Compare by the hashes of the stored chunks, which needs no download."""

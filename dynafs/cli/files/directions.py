@@ -9,7 +9,7 @@ from pathlib import Path
 
 from dynafs.api.files import ListedFile
 from dynafs.cli.files.bulk import FILES_AT_ONCE, Outcome, Progress, Step, run_deletes, run_steps
-from dynafs.cli.files.checksums import Checksums, checksums_of
+from dynafs.cli.files.checksums import Checksums, DiskChecksums, checksums_of
 from dynafs.cli.files.comparison import Comparison, Folder, is_marker, list_folder, policy_of
 from dynafs.cli.files.local_tree import (
     LocalFile,
@@ -17,6 +17,7 @@ from dynafs.cli.files.local_tree import (
     links_through,
     lookalikes,
     name_problem,
+    nearest_folder,
     place_in,
     remove_empty_folders,
     scan_if_there,
@@ -29,9 +30,10 @@ from dynafs.cli.history.options import Gaps
 from dynafs.cli.output import complain, exit_code, message_of
 from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
-from dynafs.client.destination import synced_draft
-from dynafs.client.durability import SYNCS_AT_ONCE, sync_file_system
+from dynafs.client.destination import draft_name, synced_draft
+from dynafs.client.durability import SYNCS_AT_ONCE, sync_names
 from dynafs.client.requests.retries import asks_for_patience, with_retries
+from dynafs.config.path_checks import is_dir
 from dynafs.errors import NotFound, ServerRefused, TargetChanged
 from dynafs.files import FileName
 from dynafs.files.policy import BucketPolicy
@@ -78,6 +80,9 @@ class Up:
         else:
             stored = await self._client.put(bucket, path, file, context=context, on_progress=on_progress)
         self._checksums.keep(name, self._files[name], stored.etag)
+
+    async def stage(self, name: str, on_progress: Progress) -> None:
+        """Do nothing: in a bucket, no file is in the way of another."""
 
     async def make_durable(self) -> None:
         """Do nothing: nodes confirm only what is on their disks."""
@@ -156,7 +161,7 @@ class Down:
         client: DynafsClient,
         folder: Folder,
         root: Path,
-        checksums: Checksums,
+        checksums: DiskChecksums,
         listed: Mapping[str, ListedFile],
         check: Callable[[str], None],
     ) -> None:
@@ -173,26 +178,56 @@ class Down:
         self._root = root
         self._downloads = asyncio.Semaphore(FILES_AT_ONCE)
         self._checksums = checksums
+        #: {name: (where it waits, ETag)}
+        self._staged: dict[str, tuple[Path, str]] = {}
 
     async def transfer(self, name: str, on_progress: Progress) -> None:
-        """Download a file. It appears when it is complete."""
+        """Download a file. It appears when its contents are on the disk."""
         place = place_in(self._root, name)
         remove_empty_folders(place)
+        if name in self._staged:
+            waiting, etag = self._staged[name]
+            self._check(name)
+            try:
+                waiting.replace(place)
+            except OSError as error:
+                raise OSError(error.errno, error.strerror, str(place)) from error
+            del self._staged[name]
+            on_progress(self._listed[name].size_bytes)
+        else:
+            etag = await self._download(name, place, on_progress, partial(self._check, name))
+        self._checksums.keep_written(name, state_of(str(place)), etag)
+
+    async def stage(self, name: str, on_progress: Progress) -> None:
+        """Download a file under a temporary name, to the file system that it will be on."""
+        waiting = nearest_folder(self._root, name) / draft_name()
+        self._staged[name] = (waiting, await self._download(name, waiting, on_progress, lambda: None))
+
+    def discard_staged(self) -> None:
+        """Remove the staged files that did not get their places."""
+        for waiting, _ in self._staged.values():
+            with suppress(OSError):
+                waiting.unlink()
+
+    async def _download(self, name: str, place: Path, on_progress: Progress, check: Callable[[], None]) -> str:
+        """Write a file and sync its contents. Return its ETag."""
         listed = self._listed[name]
         version_id = self._folder.version_id_of(listed)
         # A link and its target are two files of the bucket: written through the link, one would overwrite the other.
-        draft = synced_draft(place, follows_link=False, check=partial(self._check, name))
+        draft = synced_draft(place, follows_link=False, check=check)
         # The draft ends after the semaphore is released, so that its sync holds up no download.
         async with AsyncExitStack() as drafts, self._downloads:
             opened = await drafts.enter_async_context(draft)
             file = await self._client.download(
                 self._folder.bucket, listed.path, opened.write, version_id=version_id, on_progress=on_progress
             )
-        self._checksums.keep_written(name, state_of(str(place)), file.etag)
+        return file.etag
 
     async def make_durable(self) -> None:
-        """Sync all new files and names by one call."""
-        await asyncio.to_thread(sync_file_system, self._root)
+        """Sync the names of the files that were written or read."""
+        await self._checksums.confirm()
+        if self._staged:
+            await asyncio.to_thread(sync_names, [waiting.resolve() for waiting, _ in self._staged.values()])
 
     async def delete(self, names: Sequence[str]) -> Outcome:
         """Delete local files, and the folders that they leave empty."""
@@ -250,16 +285,20 @@ async def download_tree(client: DynafsClient, folder: Folder, root: Path, wish: 
     if not (remote if wish.deletes else listed or gaps.unavailable):
         raise NotFound("folder", str(folder))
     local = scan_if_there(root)
-    checksums = checksums_of([root])
+    checksums = DiskChecksums(root)
+    check = LocalCheck(root, local) if wish.spares_changes else lambda _: None
+    down = Down(client, folder, root, checksums, listed, check)
     try:
         with err.waiting(f"comparing with {folder}"):
             equal = await Comparison(client, folder, policy, checksums).equal_names(local.files, remote)
         found = _plan_download(root, local, remote, equal, wish)
         found.failed.update({path.removeprefix(folder.prefix): gaps.REASON for path in gaps.unavailable})
-        check = LocalCheck(root, local) if wish.spares_changes else lambda _: None
-        report, code = await mirror(Down(client, folder, root, checksums, listed, check), found, wish)
+        report, code = await mirror(down, found, wish)
         return report, max(code, _make_folders(root, markers, wish, report))
     finally:
+        down.discard_staged()
+        with suppress(OSError):  # after an interruption or a dry run, this only spares the next run some reading
+            await checksums.confirm()
         checksums.save()
 
 
@@ -291,6 +330,7 @@ def _plan_download(
 def _make_folders(root: Path, markers: Mapping[str, ListedFile], wish: Wish, report: Report) -> int:
     """Create the folders of markers, so that syncing back keeps them. Add to the report; return the exit code."""
     code = 0
+    created: list[Path] = []
     for name, marker in markers.items():
         if marker.size_bytes:
             report.skipped[name or "./"] = (
@@ -298,7 +338,10 @@ def _make_folders(root: Path, markers: Mapping[str, ListedFile], wish: Wish, rep
             )
         if not wish.is_dry_run:
             try:
-                (place_in(root, name[:-1]) if name else root).mkdir(parents=True, exist_ok=True)
+                place = place_in(root, name[:-1]) if name else root
+                if not is_dir(place):
+                    place.mkdir(parents=True, exist_ok=True)
+                    created.append(place.resolve())
             except OSError as error:
                 if error.errno in _NO_PLACE:
                     report.skipped[name or "./"] = message_of(error)
@@ -306,4 +349,5 @@ def _make_folders(root: Path, markers: Mapping[str, ListedFile], wish: Wish, rep
                     report.failed[name or "./"] = message_of(error)
                     complain(message_of(error))
                     code = max(code, exit_code(error))
+    sync_names(created)
     return code

@@ -17,7 +17,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from dynafs.client.portable import HAS_CHANGE_TIME, IS_WINDOWS, folded, folds_names, is_file_name
-from dynafs.config.path_checks import exists, is_dir, is_symlink
+from dynafs.config.path_checks import exists, is_dir, is_symlink, lexists
+from dynafs.files.name import folders_of
 
 #: Of each part of a path, on Linux.
 NAME_SIZE_BYTES_MAX = 255
@@ -198,13 +199,36 @@ def place_in(root: Path, name: str) -> Path:
     if problem := name_problem(name):
         raise OSError(errno.EINVAL, problem, name)
     path = root / name
+    # Resolving every path would cost about as much as syncing a small file.
+    if any(_is_link(os.path.join(root, part)) for part in (*folders_of(name), name)):  # noqa: PTH118
+        _check_links(root, name)
+    if not is_dir(path.parent):
+        path.parent.mkdir(parents=True, exist_ok=True)
+    return path
+
+
+def _check_links(root: Path, name: str) -> None:
+    """Raise OSError if links would take a file out of the folder, or into another part of it."""
+    path = root / name
     top = os.path.realpath(root)
     if not _is_inside(os.path.realpath(path), top):
         raise OSError(errno.EPERM, "a symbolic link leads out of the folder", str(path))
     if Path(os.path.realpath(path.parent)) != Path(top, name).parent:
         raise OSError(errno.EPERM, "a symbolic link to another folder is in its place", str(path.parent))
-    path.parent.mkdir(parents=True, exist_ok=True)
-    return path
+
+
+def nearest_folder(root: Path, name: str) -> Path:
+    """Return the deepest folder that exists on the way to a file, without following a link."""
+    nearest = root
+    for folder in folders_of(name):
+        if _is_link(str(root / folder)) or not is_dir(root / folder):
+            break
+        nearest = root / folder
+    return nearest
+
+
+def _is_link(path: str) -> bool:
+    return is_symlink(path) or (IS_WINDOWS and lexists(path) and _is_junction(path))
 
 
 def _is_inside(path: str, top: str) -> bool:

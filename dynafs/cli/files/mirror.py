@@ -2,19 +2,22 @@
 
 Rule: a file is transferred unless the target has an equal one. So a run that was cut off goes on where it ended, and a
 second run transfers nothing. Files that only the target has are deleted last, if that is wanted and nothing went wrong.
+A file that needs the place of one of them waits under another name until then.
 """
 
 from collections.abc import Collection, Mapping, Sequence
+from functools import partial
 from typing import NamedTuple, Protocol
 
 import msgspec
 import typer
 
 from dynafs.api.files import ListedFile
-from dynafs.cli.files.bulk import Action, Outcome, Progress, Step, run_steps
+from dynafs.cli.files.bulk import Outcome, Progress, Step, run_steps
 from dynafs.cli.history.options import Gaps, unavailable_lines
-from dynafs.cli.output import EXIT_USAGE, complain, human_size, message_of
+from dynafs.cli.output import EXIT_USAGE, complain, exit_code, human_size, message_of
 from dynafs.cli.terminal import err, out, print_json
+from dynafs.errors import DynafsError
 from dynafs.errors.counts import counted
 from dynafs.files.name import folders_of
 
@@ -78,8 +81,12 @@ class Direction(Protocol):
     has_folders: bool
     transfers_at_once: int
 
+    async def stage(self, name: str, on_progress: Progress) -> None:
+        """Fetch a file whose place is not free yet, so that `transfer` only has to rename it. Raises like that."""
+        ...
+
     async def make_durable(self) -> None:
-        """Wait until what was transferred survives a power cut. Raises OSError."""
+        """Wait until what was transferred or found equal survives a power cut. Raises OSError."""
         ...
 
     async def delete(self, names: Sequence[str]) -> Outcome:
@@ -99,26 +106,9 @@ async def mirror(direction: Direction, found: Findings, wish: Wish) -> tuple[Rep
     for line in unavailable_lines([name for name, reason in found.failed.items() if reason == Gaps.REASON]):
         complain(line)
     if not wish.is_dry_run:
-        first = in_the_way(deletes, changes) if direction.has_folders and not failed else []
-        outcome = await direction.delete(first)
-        failed = failed | _reasons(outcome)
-        code = max(code, outcome.code)
-        steps = [Step(name, found.source[name], _transfer(direction, name)) for name in changes]
-        outcome = await run_steps("transfer", steps, direction.transfers_at_once)
-        # Before the deletes, because a file that was renamed at the source must be on the disk under one of its names.
-        if deletes or len(outcome.errors) < len(steps):
-            await direction.make_durable()
-        failed = failed | _reasons(outcome)
-        code = max(code, outcome.code)
-        if len(deletes) > len(first) and failed:
-            noun = "file" if direction.has_folders else "object"
-            kept = counted(len(deletes) - len(first), f"{noun} is", f"{noun}s are")
-            err.warn(f"{kept} not deleted, because something went wrong before")
-            deletes = first
-        last = sorted(set(deletes).difference(first))
-        outcome = await direction.delete(last)
-        failed = failed | _reasons(outcome)
-        code = max(code, outcome.code)
+        deletes, errors = await _carry_out(direction, found, changes, deletes)
+        failed |= {name: message_of(error) for name, error in errors.items()}
+        code = max([code, *map(exit_code, errors.values())])
     done = [name for name in changes if name not in failed]
     replaced = [name for name in done if name in found.target]
     report = Report(
@@ -134,19 +124,44 @@ async def mirror(direction: Direction, found: Findings, wish: Wish) -> tuple[Rep
     return report, code
 
 
+async def _carry_out(
+    direction: Direction, found: Findings, changes: Sequence[str], deletes: list[str]
+) -> tuple[list[str], dict[str, DynafsError | OSError]]:
+    """Transfer and delete files. Return the deletes that were attempted, and the errors by name."""
+    obstacles = in_the_way(deletes, changes) if direction.has_folders and not found.failed else []
+    blocked = set(in_the_way(changes, obstacles) if obstacles else ())
+    errors: dict[str, DynafsError | OSError] = {}
+    attempted: list[str] = []
+
+    async def transfer(names: Sequence[str], staged: Collection[str] = ()) -> None:
+        actions = {name: direction.stage if name in staged else direction.transfer for name in names}
+        steps = [Step(name, found.source[name], partial(action, name)) for name, action in actions.items()]
+        errors.update((await run_steps("transfer", steps, direction.transfers_at_once)).errors)
+        # Before the deletes, because a file that was renamed at the source must be on the disk under one of its names.
+        await direction.make_durable()
+
+    async def delete(names: Sequence[str]) -> None:
+        if not (errors or found.failed):
+            attempted.extend(names)
+            errors.update((await direction.delete(names)).errors)
+
+    await transfer(changes, staged=blocked)
+    if blocked:
+        await delete(obstacles)
+        await transfer(sorted(blocked.difference(errors)))
+    await delete(sorted(set(deletes).difference(obstacles)))
+    if len(attempted) < len(deletes):
+        noun = "file" if direction.has_folders else "object"
+        kept = counted(len(deletes) - len(attempted), f"{noun} is", f"{noun}s are")
+        err.warn(f"{kept} not deleted, because something went wrong before")
+    return sorted(attempted), errors
+
+
 def in_the_way(deletes: Collection[str], changes: Collection[str]) -> list[str]:
     """Return the files where a change needs a folder, and those in a folder where a change needs a file."""
     files = set(changes)
     folders = {folder for name in changes for folder in folders_of(name)}
     return [name for name in deletes if name in folders or not files.isdisjoint(folders_of(name))]
-
-
-def _reasons(outcome: Outcome) -> dict[str, str]:
-    return {name: message_of(error) for name, error in outcome.errors.items()}
-
-
-def _transfer(direction: Direction, name: str) -> Action:
-    return lambda on_progress: direction.transfer(name, on_progress)
 
 
 def siblings_of(remote: Mapping[str, ListedFile]) -> dict[str, str]:

@@ -229,7 +229,7 @@ def get(
         async with (
             advice_if_missing(client, target),
             opening as file,
-            open_destination(local, syncs_new=True) as opened,
+            open_destination(local) as opened,
         ):
             with transfer_bar() as bar:
                 task = bar.add_task(f"get {path}", total=file.size_bytes)
