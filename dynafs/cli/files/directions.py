@@ -2,6 +2,7 @@
 
 import asyncio
 import errno
+import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, suppress
 from functools import partial
@@ -42,6 +43,8 @@ from dynafs.files.policy import BucketPolicy
 _NEW_BUCKET = BucketPolicy(r=1, w=1)
 #: A marker's name cannot be that of a local folder, or a link or a file has it.
 _NO_PLACE = (errno.EINVAL, errno.EPERM, errno.EEXIST, errno.ENOTDIR)
+#: Downloads begin their syncs at multiples of this, so that they share flushes and wake the event loop less often.
+SYNC_TICK_S = 0.01
 
 
 class Up:
@@ -216,11 +219,13 @@ class Down:
         # A link and its target are two files of the bucket: written through the link, one would overwrite the other.
         draft = synced_draft(place, follows_link=False, check=check)
         # The draft ends after the semaphore is released, so that its sync holds up no download.
-        async with AsyncExitStack() as drafts, self._downloads:
-            opened = await drafts.enter_async_context(draft)
-            file = await self._client.download(
-                self._folder.bucket, listed.path, opened.write, version_id=version_id, on_progress=on_progress
-            )
+        async with AsyncExitStack() as drafts:
+            async with self._downloads:
+                opened = await drafts.enter_async_context(draft)
+                file = await self._client.download(
+                    self._folder.bucket, listed.path, opened.write, version_id=version_id, on_progress=on_progress
+                )
+            await asyncio.sleep(SYNC_TICK_S - time.monotonic() % SYNC_TICK_S)
         return file.etag
 
     async def make_durable(self) -> None:
