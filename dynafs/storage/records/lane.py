@@ -110,7 +110,7 @@ class RecordLane:
         self.submit(write)
         return write.future
 
-    def _commit(self, queued: Sequence[RowWrite]) -> None:  # noqa: C901, PLR0912, PLR0915  a call would cost every PUT
+    def _commit(self, queued: Sequence[RowWrite]) -> None:  # noqa: C901, PLR0912  a call would cost every PUT
         """Apply the writes and their derived rows as one atomic batch, and sync it. Runs in the lane's thread."""
         writes = [part for write in queued for part in write.parts or (write,)]
         self._disk.activity.is_used = True
@@ -149,11 +149,8 @@ class RecordLane:
         # Set first, because a scan in another thread can see the batch as soon as it is applied.
         self.last_shown = writes[-1]
         self._index.apply(batch)
-        has_changed = False
         for write in writes:
             write.is_applied = True
-            # Noting how far a peer's disk has got is no change to report, or idle nodes would keep each other writing.
-            has_changed = has_changed or not write.key.startswith(_PEER_POSITION)
         if self._is_synced:
             self._sync_index()
         # After a failure in another thread, the index may have been reopened without this batch.
@@ -164,14 +161,15 @@ class RecordLane:
         self._progress.confirm(position)
         if self._progress.has_new_chunks and any(write.family == "records" for write in writes):
             self._progress.mark_new_chunks(position)
-        # Revocations of keys must survive the index (`storage.revocations`). A test of the prefix would be a call.
         for write in writes:
+            # Noting how far a peer's disk has got is no change to report, or idle nodes would keep each other writing.
+            if not (self._progress.has_changed or write.key.startswith(_PEER_POSITION)):
+                self._progress.has_changed = True
+            # Revocations of keys must survive the index (`storage.revocations`). A test of the prefix would be a call.
             if ACCESS_KEYS <= write.key < _ACCESS_KEYS_END and write.family == "records":
                 self._disk.root.note_access_key(write.key, write.data)
         if self.changes.counts:
             self.changes.note([write.key for write in writes if write.family == "records"])
-        if has_changed:
-            self._progress.has_changed = True
 
     def _load_replaced(self, writes: Sequence[RowWrite]) -> None:
         """Load the old rows of a batch together, instead of one by one. "live" has the listing rows."""
