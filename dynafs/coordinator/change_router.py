@@ -21,6 +21,7 @@ from dynafs.coordinator.forwarding import (
     coordinators,
 )
 from dynafs.coordinator.history.writer import HistoryWriter
+from dynafs.coordinator.late_writes import UNWRITTEN
 from dynafs.coordinator.non_owner import NonOwnerWriter
 from dynafs.files.history.changes import Add, HeadChange, Purge
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
@@ -77,7 +78,11 @@ class ChangeRouter:
             marker = msgspec.structs.replace(change.draft, upload_id=self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES))
             change = msgspec.structs.replace(change, draft=marker)
         request = ChangeRequest(key, change, policy, partial(self.change_here, key, change, policy))
-        return await self._forwarder.forward(request, {}, partial(self._try_change, key, change, policy))
+        try:
+            return await self._forwarder.forward(request, {}, partial(self._try_change, key, change, policy))
+        except UNWRITTEN:
+            self._decider.late_writes.note_unwritten(key)
+            raise
 
     async def change_here(self, key: bytes, change: HeadChange, policy: QuorumPolicy) -> Receipt:
         """Decide a change at this owner, after the changes of the object that are already queued here."""

@@ -27,7 +27,15 @@ from dynafs.coordinator.quorum_read import QuorumReader, ReadGoal
 from dynafs.coordinator.ring_retry import with_current_ring
 from dynafs.coordinator.rounds import SLOW_S
 from dynafs.coordinator.sender import SENDER, Sender
-from dynafs.errors import Overtaken, ReadQuorumLost, WriteQuorumLost
+from dynafs.errors import (
+    NotFound,
+    Overtaken,
+    PreconditionFailed,
+    ReadQuorumLost,
+    VersionIsMarker,
+    VersionLocked,
+    WriteQuorumLost,
+)
 from dynafs.files.name import KEYS_BUCKET, TARGETS_BUCKET, UPLOADS_BUCKET, FileName
 from dynafs.files.version import NO_VERSIONS
 from dynafs.membership.clock_lag import ClockLag
@@ -44,6 +52,8 @@ PROMPT_S = 0.5
 #: The kernel dates connections by its ticks, so closer dates show no order.
 TICK_S = 0.01
 REMEMBERED_WRITES = 4096
+#: The errors of a commit whose first round has shown that it must not write.
+UNWRITTEN = (PreconditionFailed, NotFound, VersionIsMarker, VersionLocked)
 
 
 class LateWrites:
@@ -78,6 +88,15 @@ class LateWrites:
     def note_begun(self, key: bytes) -> None:
         """Note a commit that asks only after its first round, so that no abandoned one passes it meanwhile."""
         self.passes(key, None)
+
+    def note_unwritten(self, key: bytes) -> None:
+        """Forget a commit that has ended with one of `UNWRITTEN`, since it has overtaken nothing."""
+        sender = SENDER.get()
+        if sender is None or sender.own_times:
+            return
+        for begun in self._begun:
+            if key in begun:
+                begun[key] = [(time, rival) for time, rival in begun[key] if rival is not sender]
 
     async def check(
         self,

@@ -261,6 +261,24 @@ async def test_corrected_clock_of_a_proxy_costs_no_write_of_a_client_that_leaves
         assert await nodes.call("GET", target) == b"second"
 
 
+@pytest.mark.parametrize("is_versioned", [False, True])
+async def test_failed_condition_costs_no_late_write_of_a_client_that_leaves(nodes, is_versioned):
+    if is_versioned:
+        enabled = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+        await nodes.call("PUT", "/demo?versioning", enabled)
+    targets = [f"/v1/files/demo/k{number}" for number in range(6)]
+    for target in targets:
+        await nodes.call("PUT", target, b"first")
+    connections = [await nodes.connect(target) for target in targets]
+    await asyncio.sleep(2 * LATE_S)
+    for target, (reader, writer) in zip(targets, connections, strict=True):
+        async with nodes.session.delete(nodes.cluster.url("n1") + target, headers={"If-Match": '"other"'}) as response:
+            assert response.status == 412
+        await leave_at_once(writer, nodes.encode("PUT", target, b"second"))
+        await reader.read()
+    assert [await nodes.call("GET", target) for target in targets] == [b"second"] * len(targets)
+
+
 async def test_request_start_alone_marks_a_proxy_that_keeps_its_connections(nodes):
     target = "/v1/files/demo/k"
     connections = [await nodes.connect(target) for _ in range(2)]
