@@ -299,7 +299,7 @@ class ChunkTable:
         self._progress.check_in_place()
         self._progress.has_changed = True
         if batch.entries:
-            self._progress.has_new_chunks = True
+            self._progress.note_appended(self._segments.last_number)
         # Free these bytes only now that no durable index row refers to them.
         for cut in batch.truncated:
             self._truncate(cut)

@@ -385,7 +385,7 @@ class DiskRoot(Protocol):
     doubt: Doubt | None
     #: whether the run that stored `noted` ended without closing the store
     was_interrupted: bool
-    #: the last position that `mark_segments` stored before this opening
+    #: the last position that `mark_segments` or `mark_segment` stored before this opening
     segments_mark: Position | None
     #: see `Progress`
     upgraded_ms: int
@@ -400,6 +400,10 @@ class DiskRoot(Protocol):
 
     def mark_segments(self, position: Position) -> None:
         """Store a position with the segments, without a sync."""
+        ...
+
+    def mark_segment(self, number: int, position: Position) -> None:
+        """Store a position with one segment, without a sync."""
         ...
 
     def reserve_segments(self, number: int) -> int:

@@ -22,6 +22,7 @@ from dynafs.storage.directory import (
     new_aside,
     sync_directory,
 )
+from dynafs.storage.disk import segment_name
 from dynafs.storage.foreign_parts import named_ms
 from dynafs.storage.held_index import release_index
 from dynafs.storage.os_errors import translate
@@ -53,7 +54,7 @@ class PosixRoot:
         self.doubt = self._file.doubt
         self.was_interrupted = self._file.was_interrupted
         self._segments_path = directory.segments_path
-        self.segments_mark = read_mark(self._segments_path)
+        self.segments_mark = read_mark(self._segments_path, position.reserve_segments(0))
         self.upgraded_ms = named_ms(directory.index_path)
         try:
             # The index and the position file may be new, so make their directory entries durable.
@@ -78,6 +79,10 @@ class PosixRoot:
     def mark_segments(self, position: Position) -> None:
         """Store a position with the segments, without a sync."""
         write_mark(self._segments_path, position)
+
+    def mark_segment(self, number: int, position: Position) -> None:
+        """Store a position with one segment, without a sync."""
+        write_mark(self._segments_path / segment_name(number), position)
 
     def reserve_segments(self, number: int) -> int:
         """Note outside the index that segment numbers up to this one are used; return the highest ever noted."""

@@ -44,6 +44,8 @@ class DiskProgress:
         self.has_changed = True
         self.failure = ""
         self.has_new_chunks = False
+        #: the position of the last `mark_new_chunks`
+        self._mark: Position | None = None
         self.interrupted_chunks = 0
         self.may_be_old_image = False
         self.upgraded_ms = self._root.upgraded_ms
@@ -77,17 +79,14 @@ class DiskProgress:
             # The next start finds these chunks indexed, so it needs other evidence.
             self._root.note(mark)
             self._root.sync()
-        elif mark is None or noted is None or mark.run != noted.run:
+        elif mark is None or noted is None or mark.run != noted.run or self._has_later_segments():
             self.may_be_old_image = True
-        elif self._follows_crash():
+        elif self.doubt is None and self._root.was_interrupted:
             self.interrupted_chunks = chunks
 
-    def _follows_crash(self) -> bool:
-        """Return whether the last run was cut off, and nothing suggests that the index was exchanged since."""
-        if self.doubt is not None or not self._root.was_interrupted:
-            return False
-        # A position file that was restored along with the index does not know the later segments.
-        return max(self._disk.segments.numbers(), default=0) <= self._root.reserve_segments(0)
+    def _has_later_segments(self) -> bool:
+        """Return whether the position file is older than a segment, as when it was restored along with the index."""
+        return max(self._disk.segments.numbers(), default=0) > self._root.reserve_segments(0)
 
     def count(self, batch: Batch) -> Position:
         """Add the next position to a batch of records and return it. Raises StoreFailed."""
@@ -108,9 +107,16 @@ class DiskProgress:
             self._root.mark_segments(position)
         self.position = position
 
+    def note_appended(self, last_segment: int) -> None:
+        """Note new chunks, in the thread that appends them. Any other would wait for the lock of the file."""
+        self.has_new_chunks = True
+        if self._mark is not None:
+            self._root.mark_segment(last_segment, self._mark)
+
     def mark_new_chunks(self, position: Position) -> None:
         """Note with the segments that this commit has records, which may list the new chunks (`segments_mark`)."""
         self.has_new_chunks = False
+        self._mark = position
         self._root.mark_segments(position)
 
     def clear_doubt(self) -> None:

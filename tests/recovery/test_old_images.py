@@ -87,3 +87,22 @@ async def test_alarm_outlasts_a_crash_and_ends_when_the_latest_index_is_back(tmp
         await start_on(cluster, latest, put_index_back)
         await read_back(cluster, EARLY | LATE)
         await wait_for(cluster, "status", "^healthy")
+
+
+@pytest.mark.parametrize(("count", "restore", "is_restarted"), [(1, overwrite, False), (3, unpack, True)])
+async def test_image_that_includes_the_mount_point_raises_the_alarm(tmp_path, count, restore, is_restarted):
+    """An image by `cp -ax` or `rsync -aXx` has `segments/` as an empty folder, and a restore resets its attributes."""
+    async with running(tmp_path, count) as cluster:
+        await store(cluster, EARLY)
+        await asyncio.sleep(4 * BUSY_S)
+        images = take_images(cluster, "old")
+        if is_restarted:
+            await cluster.stop()
+            await cluster.start()
+        await store(cluster, LATE)
+        await store(cluster, {"last": os.urandom(100_000)})
+        await cluster.kill(*cluster.names)
+        for data, image in images.items():
+            shutil.copystat(image / "segments", data / "segments")
+        await start_on(cluster, images, restore)
+        await wait_for(cluster, "status", ALARM)

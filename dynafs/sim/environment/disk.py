@@ -219,6 +219,9 @@ class _Root:
     def mark_segments(self, position: Position) -> None:
         self._platter.segments_mark = position
 
+    def mark_segment(self, number: int, position: Position) -> None:
+        """No simulated restore separates the segments from the mark of their folder."""
+
     def reserve_segments(self, number: int) -> int:
         self._platter.last_segment = max(self._platter.last_segment, number)
         return self._platter.last_segment
