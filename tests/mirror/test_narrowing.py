@@ -12,9 +12,10 @@ from dynafs.access.policy import context_of, parse_policy
 from dynafs.access.policy.bucket_rules import BucketRules
 from dynafs.access.policy.evaluation import evaluate
 from dynafs.access.policy.request import Request
+from dynafs.mirror.s3 import value_classes
 from dynafs.mirror.settings.access import Access, shows_more
 from dynafs.mirror.settings.narrowing import narrowed
-from tests.support.public_sites import allow, named, when
+from tests.support.public_sites import allow, deny, named, when
 
 pytestmark = pytest.mark.everyday
 
@@ -69,4 +70,25 @@ def test_narrowed_policy_shows_what_both_do(has_suffixes):
 def test_narrowing_a_long_statement_stays_within_the_limits_of_a_policy():
     paths = [f"/{number}/*" for number in range(120)]
     ours, theirs = (access(allow(*some, "/c")) for some in (paths[1:], paths))
+    assert answered(narrowed(ours, theirs, theirs, [], may_add=True)[0]) == answered(ours.policy)
+
+
+def test_long_list_of_referring_sites_takes_few_steps(monkeypatch):
+    def counted(places, past_stars=value_classes._past_stars):
+        nonlocal steps
+        steps += len(state := past_stars(places))
+        assert steps < 2 * 10**6
+        return state
+
+    steps = 0
+    monkeypatch.setattr(value_classes, "_past_stars", counted)
+    sites = [f"https://*.site{number}.example/*" for number in range(30)]
+    fewer, more = (access(when(allow("/*"), "StringLike", *some, key="aws:Referer")) for some in (sites[1:], sites))
+    kept = more._replace(policy=narrowed(fewer, more, more, [], may_add=True)[0])
+    assert (shows_more(more, kept), shows_more(kept, fewer), shows_more(fewer, kept)) == (True, False, False)
+
+
+def test_folders_are_compared_beside_many_patterns_with_inner_wildcards():
+    hidden = deny(*(f"/*/private{number}/*" for number in range(16)))
+    ours, theirs = (access(allow(path), hidden) for path in ("/a/*", "/*"))
     assert answered(narrowed(ours, theirs, theirs, [], may_add=True)[0]) == answered(ours.policy)

@@ -109,15 +109,12 @@ class RequestSpace:
         return self.matched(one for one in statements if has_effect(one, "Allow")) - self.denied(statements)
 
     def _passing(self, clause: _Clause) -> Requests:
-        classes = self._masks.get(clause.axis)
-        if classes and classes[0].keys() >= set(clause.values):
-            masks, whole = classes
-            mask = 0
-            for value in clause.values:
-                mask |= masks[value]
-            found = Requests(({clause.axis: (mask, whole)},) if mask else ())
-        else:
-            found = Requests(tuple({(str(clause.axis), value): (1, 3)} for value in clause.values))
+        masks, whole = self._masks.get(clause.axis) or ({}, 0)
+        mask = 0
+        for value in clause.values:
+            mask |= masks.get(value, 0)
+        found = Requests(({clause.axis: (mask, whole)},) if mask else ())
+        found |= Requests(tuple({(str(clause.axis), value): (1, 3)} for value in clause.values if value not in masks))
         if clause.is_negated:
             found = _ALL - found
         if clause.if_missing is None:
@@ -232,6 +229,6 @@ def _classified(kind: str, tests: set[str]) -> value_classes.Masks | None:
     if kind == "action":
         return value_classes.of_actions(tests)
     if kind == "pattern":
-        return value_classes.of_patterns(tests)
+        return value_classes.of_patterns(frozenset(tests))
     spans = {"Bool": (0, 2), "IpAddress": (0, _IPV4_END + (1 << 128)), "Date": (-inf, inf), "Numeric": (-inf, inf)}
     return value_classes.of_ranges({one: _range(one) for one in tests}, *spans[kind]) if kind in spans else None

@@ -4,11 +4,12 @@ Each function returns {test: a mask with one bit for each class that passes it},
 """
 
 from collections.abc import Collection, Iterable, Mapping
+from functools import lru_cache
 
 from dynafs.access.policy.action_names import S3_ACTIONS, names_like
 
-#: Patterns with many inner wildcards have exponentially many states.
-STATES_MAX = 30_000
+#: Patterns with many inner wildcards have exponentially many states. This limits the places that are visited in them.
+STEPS_MAX = 1_000_000
 Masks = tuple[dict[str, int], int]
 #: (pattern, how much of it has matched)
 _Place = tuple[str, int]
@@ -28,18 +29,26 @@ def of_ranges(ranges: Mapping[str, tuple[float, float]], lowest: float, end: flo
     return _masks(ranges, ([one for one, (low, high) in ranges.items() if low <= start < high] for start in starts))
 
 
-def of_patterns(patterns: Collection[str]) -> Masks | None:
-    """Classify texts by patterns with `*` and `?`, running all of them at once. Return None if that takes too long."""
+@lru_cache(maxsize=32)  # a pass compares the same policies many times
+def of_patterns(patterns: frozenset[str]) -> Masks | None:
+    """Classify texts by patterns with `*` and `?`. If that takes too long, leave out those with inner stars."""
+    return _run_patterns(patterns) or _run_patterns([one for one in patterns if "*" not in one[:-1]])
+
+
+def _run_patterns(patterns: Collection[str]) -> Masks | None:
+    """Run all patterns at once. Return None if that takes too long."""
     pending = [_past_stars((one, 0) for one in patterns)]
     states = set(pending)
+    steps = 0
     while pending:
         places = [(one, at) for one, at in pending.pop() if at < len(one)]
         for character in {one[at] for one, at in places} | {"?"}:  # a wildcard stands for any other character
             state = _past_stars((one, at + (one[at] != "*")) for one, at in places if one[at] in ("*", "?", character))
+            steps += len(state)
             if state not in states:
                 states.add(state)
                 pending.append(state)
-        if len(states) > STATES_MAX:
+        if steps > STEPS_MAX:
             return None
     return _masks(patterns, ([one for one, at in state if at == len(one)] for state in states))
 
