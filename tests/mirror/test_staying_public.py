@@ -309,3 +309,34 @@ async def test_first_pass_after_an_upgrade(here, there, bucket, tmp_path, commit
     await set_policy(here, bucket)
     await mirror(*route)
     assert not await shown(there, bucket)
+
+
+@pytest.mark.parametrize("is_opening", [True, False])
+async def test_allow_that_a_block_suspends_does_not_vouch_for_one_in_force(here, there, bucket, is_opening):
+    before, after = (ALL, LOCAL) if is_opening else (LOCAL, ALL)
+    await fill(here, bucket, [before])
+    await here.s3.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration={"RestrictPublicBuckets": True})
+    await mirror(f"here:{bucket}", "there:")
+    assert await shown(there, bucket) == await shown(here, bucket)
+    await change(here, bucket, [after])
+    await mirror(f"here:{bucket}", "there:")
+    assert not await shown(there, bucket)
+    await mirror(f"here:{bucket}", "there:", "--delete")
+    assert await shown(there, bucket) == await shown(here, bucket)
+
+
+@pytest.mark.parametrize(("own", "is_undone"), [("{} get", True), ([WWW], True), ("acl", False)])
+async def test_deny_that_closes_what_the_operator_has_opened_fails_one_pass(here, there, bucket, own, is_undone):
+    route = f"here:{bucket}", "there:"
+    await fill(here, bucket, [])
+    await mirror(*route)
+    await publish(there, bucket, own)
+    await set_policy(here, bucket, deny("/www/drafts/*"))
+    await mirror(*route)
+    await set_policy(here, bucket, deny("/www/*"))
+    report = await mirror(*route, code=1)
+    assert PAGE not in await shown(there, bucket)
+    if is_undone:
+        await obey(there, report)
+    await mirror(*route, *["--skip-setting", "policy"] * is_undone)
+    assert (PAGE in await shown(there, bucket)) == is_undone

@@ -27,20 +27,20 @@ def narrowed(
     own: the Allows that stay in any case.
     """
     bucket = theirs.bucket
-    if theirs.is_restricted:  # a suspended copy may stay while the source has its original
-        ours = ours._replace(is_restricted=False)
-    if (ours.policy, ours.is_restricted, left) == (theirs.policy, False, theirs):
+    if (ours.policy, left) == (theirs.policy, theirs) and (theirs.is_restricted or not ours.is_restricted):
         return theirs.policy, theirs.policy
     space = space_of(ours, theirs)
     parts = parts_of(theirs.policy)
     allows = public_allows(space, parts)
-    shown = space.allowed(ours.in_force())
-    offered = space.matched(ours.allows())
+    suspended = theirs.suspended()
+    unblocked = ours._replace(is_restricted=False)  # a suspended copy may stay while the source has its original
+    in_force, written = ((space.allowed(one.in_force()), space.matched(one.allows())) for one in (ours, unblocked))
 
     def excess(denies: list[Document]) -> list[Document]:
         hidden = space.denied(parts + denies)
         found = []
         for part in without(allows, own):
+            shown, offered = written if part in suspended else in_force
             matched = space.matched([part])
             visible = matched - hidden
             # Behind a Deny for visitors, an outdated Allow would still admit all access keys.
@@ -53,9 +53,9 @@ def narrowed(
         return fallback, fallback
     denies = missing_denies(bucket, theirs.policy, ours.policy)
     removed = excess(denies)
-    withdrawn = removed + without(theirs.granted(), left.granted())
+    withdrawn = without(removed, suspended) + without(theirs.granted(), left.granted())
     common = common_allows(space, withdrawn, public_allows(space, ours.allows()))
-    added = additions(space, without(allows, removed) + left.granted(), common)
+    added = additions(space, without(allows, removed + suspended) + left.granted(), common)
     return edited(bucket, theirs.policy, removed=removed, added=added + denies), fallback
 
 

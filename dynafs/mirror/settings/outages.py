@@ -1,4 +1,7 @@
-"""Fails every pass while the target lacks public access that a pass has withdrawn, and that the source still gives."""
+"""Fails every pass while the target lacks public access that a pass has withdrawn, and that the source still gives.
+
+If a Deny of the source closes what the target's operator has opened, only one pass fails, since that may be wanted.
+"""
 
 from typing import get_args
 
@@ -11,11 +14,14 @@ from dynafs.mirror.context import Context
 from dynafs.mirror.inventory import Inventory
 from dynafs.mirror.options import SettingName
 from dynafs.mirror.s3.configuration import SETTINGS
+from dynafs.mirror.s3.documents import Document
 from dynafs.mirror.s3.file_acls import read_acl
 from dynafs.mirror.s3.folder import Folder
+from dynafs.mirror.s3.policies import placeholder
 from dynafs.mirror.s3.public_access import UNKNOWN_SCOPES, is_dynafs, read_setting
-from dynafs.mirror.s3.public_statements import additions, edited, parts_of, read_denies
+from dynafs.mirror.s3.public_statements import additions, edited, parts_of, read_denies, without
 from dynafs.mirror.settings.access import READS, Access, allowing, policy_command, shows_more, space_of
+from dynafs.mirror.settings.narrowing import narrowed
 from dynafs.mirror.settings.own_access import OwnAccess
 from dynafs.mirror.settings.protection import switches
 from dynafs.mirror.settings.writing import Outcome
@@ -27,6 +33,10 @@ _SHOWN = "shown"
 _OUTAGE = (
     "visitors have lost access that the source still gives, since keeping it could have shown them more; {}; "
     "to leave the target closed, add --skip-setting policy --skip-setting acl"
+)
+_DENIED = (
+    "a Deny of the source now limits public access that the target's operator has given; to accept that, mirror again; "
+    "to lift it, add --skip-setting policy --skip-setting acl from now on, and run on the target: {}"
 )
 
 
@@ -55,6 +65,40 @@ class Outages:
         self._ledger.record_setting(self._bucket, _SHOWN, self.shown)
         if cures:
             self._context.report.error(self._context.target.name(), _OUTAGE.format(cures[0][1]))
+
+    def check_given(self, ours: Access, theirs: Access) -> None:
+        """Report an error if a copied Deny has closed something of the operator's. Call it before `check`."""
+        if not (denies := self._closing_denies(theirs)):
+            return
+        lifted = theirs._replace(policy=edited(self._bucket, theirs.policy, removed=denies))
+        policy, _ = narrowed(ours, lifted, lifted, self._own.allows(), may_add=False)
+        has_commands = is_dynafs(self._context.target)
+        if policy is None and has_commands:  # removing the policy could remove a grant too
+            policy = placeholder(self._bucket)
+        command = policy_command(self._bucket, policy, is_dynafs=has_commands)
+        self._context.report.error(self._context.target.name(), _DENIED.format(command))
+
+    def _closing_denies(self, theirs: Access) -> list[Document]:
+        denies = without(read_denies(parts_of(theirs.policy)), self._own.parts)
+        if not denies or self.shown == [theirs]:
+            return []
+        given = self._own.given(theirs)
+        space = space_of(theirs, *self.shown)
+        reads = space.allowed(given.in_force()) & space.matched(allowing(self._bucket, one) for one in READS)
+        listings = space.matched(allowing(self._bucket, one) for one in READS if one.target != "file")
+        found = []
+        for before in self.shown:
+            shown = reads & space.allowed(before.in_force())
+            for deny in denies:
+                lost = shown & space.matched([deny])
+                paths = [] if lost & listings else [_paths_in(given), patterns_for([deny.get("Resource", "*")], "")]
+                if lost and self._had_copy_matching(paths):
+                    found.append(deny)
+        return found
+
+    def _had_copy_matching(self, paths: list[Patterns]) -> bool:
+        arns = (f"arn:aws:s3:::{self._bucket}/{key}" for key, _, copies in self._inventory.histories() if copies)
+        return any(all(one.matches(arn) for one in paths) for arn in arns)
 
     def _cure(self, before: Access, ours: Access, theirs: Access) -> str:
         if not shows_more(before, theirs):

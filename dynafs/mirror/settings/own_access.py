@@ -7,6 +7,7 @@ from dynafs.mirror.options import SettingName
 from dynafs.mirror.s3.configuration import SETTINGS
 from dynafs.mirror.s3.documents import Document
 from dynafs.mirror.s3.policies import has_effect
+from dynafs.mirror.s3.public_access import WHOLE_BUCKET
 from dynafs.mirror.s3.public_statements import edited, parts_of, public_allows, without
 from dynafs.mirror.s3.request_sets import RequestSpace
 from dynafs.mirror.settings.access import Access
@@ -46,6 +47,13 @@ class OwnAccess:
     def allows(self) -> list[Document]:
         """Return what the operator's statements allow visitors."""
         return public_allows(RequestSpace(self._bucket, self.parts), self.parts) if self.parts else []
+
+    def given(self, theirs: Access) -> Access:
+        """Return the operator's share of the target's access."""
+        if theirs.acl != self.acl and "get" not in theirs.grants.get(WHOLE_BUCKET, ()):
+            theirs = theirs.with_acl(None)
+        copies = without(parts_of(theirs.policy), self.parts)
+        return theirs._replace(policy=edited(self._bucket, theirs.policy, removed=copies))
 
     def expect(self, name: SettingName, value: Any) -> None:
         """Let the next pass recognize a value as a copy, even if this one ends right after writing it."""

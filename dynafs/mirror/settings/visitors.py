@@ -111,7 +111,7 @@ class Visitors:
                 self._narrow(ours, theirs)
 
     def check_outage(self) -> None:
-        """Fail the pass if visitors have lost something that the source still shows."""
+        """Fail the pass if visitors have lost something that the source still shows, or that the operator gave."""
         if not (self._is_carried and self._after_listing and self._outages.shown):
             return
         try:
@@ -119,8 +119,12 @@ class Visitors:
         except RequestFailed as error:
             if error.status != 403:
                 raise
-            theirs = self._after_listing  # only the copy of its policy can have begun to deny this
-        self._outages.check(self._read_source(), theirs)
+            # Only the copy of the source's policy can have begun to deny this.
+            self._outages.check(self._read_source(), self._after_listing)
+            return
+        ours = self._read_source()
+        self._outages.check_given(ours, theirs)
+        self._outages.check(ours, theirs)
 
     def completed(self, policy: str | None) -> str | None:
         """Return the source's policy with those Allows of the target that have to outlast it."""
@@ -203,9 +207,12 @@ class Visitors:
         lifts_deny = bool(missing_denies(self._bucket, wanted, theirs))
         if not (lifts_deny or policies.is_public(wanted)):
             return False
-        now = self._read_target()._replace(policy=theirs, is_restricted=False)
+        now = self._read_target()._replace(policy=theirs)
         has_other_access = now.acl_mode == "on" or UNKNOWN_SCOPES in now.grants or (now.acl and not acl_rank(now.acl))
-        return bool(lifts_deny and has_other_access) or shows_more(now._replace(policy=wanted), now)
+        if lifts_deny and has_other_access:
+            return True
+        # A public access block suspends only some Allows, and its operator may lift it.
+        return any(shows_more(one._replace(policy=wanted), one) for one in (now, now._replace(is_restricted=False)))
 
     def _may_differ_in_acls(self, name: SettingName, wanted: Any, theirs: Any) -> bool:
         if SettingName.FILE_ACLS in self._options.skipped:
