@@ -83,6 +83,7 @@ class ChunkSurvey:
             states = {one: "present" if one in fresh else first.get(one) or replies[one] for one in some}
             if self._is_deep and any(is_fragment(one.piece_id) for one in fresh):
                 states |= await self._compare([one for one in some if states[one] == "present"])
+                states |= {one: first[one] for one in fresh if one in first and states[one] == ChunkMissing.code}
             found.append(ChunkWhereabouts(chunk_id, view, states))
         # A conversion hands the references over one by one.
         if unreferenced and not any(one.has_both_forms for one in found):

@@ -192,6 +192,29 @@ async def test_fragment_that_is_quarantined_during_a_deep_census_is_not_called_m
     assert (short.fragments, short.nodes) == (5, {node: "quarantined"})
 
 
+async def test_damaged_fragment_whose_quarantine_is_slow_is_not_called_missing(cluster, monkeypatch) -> None:
+    """The quarantine takes effect between the second look at the index and the second read."""
+    await turn_code_on(cluster)
+    await store(cluster, {"large": LARGE})
+    node, piece_id = cluster.nodes["n1"].services.cluster.view.slots(CHUNK_ID)[4]
+    holder, read_fragment = cluster.nodes[node], chunk_survey.read_fragment
+    for job in ("scrub", "compaction"):
+        holder.services.jobs[job].pause()
+    await until(lambda: holder.services.jobs["compaction"].status.state != "busy")
+    flip(cluster.path / node, "segments/*", encode(CHUNK_ID, LARGE)[4])
+    state_of = holder.store.chunk_state
+
+    async def read_and_await_quarantine(*arguments):
+        reply = await read_fragment(*arguments)
+        await until(lambda: state_of(piece_id) == "quarantined")
+        return reply
+
+    monkeypatch.setattr(holder.store, "chunk_state", lambda one: "present" if one == piece_id else state_of(one))
+    monkeypatch.setattr(chunk_survey, "read_fragment", read_and_await_quarantine)
+    (short,) = (await census(cluster, is_deep=True)).lacking
+    assert (short.fragments, short.nodes) == (5, {node: "chunk_corrupt"})
+
+
 async def test_coded_chunk_is_described_and_served_by_its_own_id_only(cluster, session) -> None:
     await turn_code_on(cluster)
     await store(cluster, {"large": LARGE})
