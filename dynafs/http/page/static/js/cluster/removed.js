@@ -6,7 +6,7 @@ import { withCode } from "./health.js";
 
 /** @typedef {{node: string, reason: string, can_be_erased: boolean, path: string, host?: string, address?: string}} FormerMember */
 
-/** @param {any} status @param {{rings: {changes: string[]}[]}} history @returns {boolean} whether there may be any to show */
+/** @param {any} status @param {{rings: {changes: string[]}[]}} history */
 export function hasRemoved(status, { rings }) {
   return Boolean(status.former?.length || rings.at(-1)?.changes.some((one) => one.endsWith(" left")));
 }
@@ -17,9 +17,9 @@ export function removedSection(former) {
 }
 
 /** @param {FormerMember} one */
-function verdictRow({ node, reason, can_be_erased: canBeErased, path, host, address }) {
-  // During an upgrade, an older node may answer, whose all-clear has no host.
-  if (canBeErased && host) {
+function verdictRow({ node, reason, can_be_erased, path, host, address }) {
+  // An older release names no host.
+  if (can_be_erased && host) {
     const place = [h("strong", {}, host), ` (${address}): `, h("code", {}, path)];
     return h("li", {}, icon("check"), h("span", {}, `${node} can be stopped, and its data directory can be erased on host `, place));
   }
