@@ -81,6 +81,7 @@ async def all_start_without_their_indexes(stage: Stage) -> None:
     for node in world.nodes.values():
         node.platter.index = PlatterIndex(node.platter)
         node.platter.noted = node.platter.noted_durably = None
+        node.platter.segments_mark = None
     for _ in range(2):
         await _restart(stage)
         await asyncio.sleep(FOUND_S)
