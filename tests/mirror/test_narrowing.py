@@ -12,9 +12,9 @@ from dynafs.access.policy import context_of, parse_policy
 from dynafs.access.policy.bucket_rules import BucketRules
 from dynafs.access.policy.evaluation import evaluate
 from dynafs.access.policy.request import Request
-from dynafs.mirror.s3 import value_classes
 from dynafs.mirror.settings.access import Access, shows_more
 from dynafs.mirror.settings.narrowing import narrowed
+from tests.support.mirror.step_limit import limit_steps
 from tests.support.public_sites import allow, deny, named, when
 
 pytestmark = pytest.mark.everyday
@@ -74,14 +74,7 @@ def test_narrowing_a_long_statement_stays_within_the_limits_of_a_policy():
 
 
 def test_long_list_of_referring_sites_takes_few_steps(monkeypatch):
-    def counted(places, past_stars=value_classes._past_stars):
-        nonlocal steps
-        steps += len(state := past_stars(places))
-        assert steps < 2 * 10**6
-        return state
-
-    steps = 0
-    monkeypatch.setattr(value_classes, "_past_stars", counted)
+    limit_steps(monkeypatch, 2 * 10**6)
     sites = [f"https://*.site{number}.example/*" for number in range(30)]
     fewer, more = (access(when(allow("/*"), "StringLike", *some, key="aws:Referer")) for some in (sites[1:], sites))
     kept = more._replace(policy=narrowed(fewer, more, more, [], may_add=True)[0])

@@ -165,8 +165,9 @@ async def test_shared_directories_and_files_count_once(make_cluster):
     """The second node is inside the first, whose index and log are elsewhere; a set-aside folder has hard links."""
     cluster = make_cluster(count=2, n=2, r=1)
     data, index, log = (cluster.path / name for name in ("n1", "fast", "changes"))
-    await cluster.launch("n1", storage={"index_dir": str(index)}, audit={"path": str(log)})
-    await cluster.start("n2", node={"data_dir": str(data / "node-2")})
+    # In this order, because no new node starts inside another one.
+    await cluster.launch("n2", node={"data_dir": str(data / "node-2")})
+    await cluster.start("n1", storage={"index_dir": str(index)}, audit={"path": str(log)})
     async with DynafsClient(cluster.url()) as client:
         await stock(client)
         subprocess.run(["cp", "-al", data / "segments", data / "aside-1"], check=True)
