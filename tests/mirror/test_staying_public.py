@@ -195,6 +195,16 @@ async def test_copy_in_minio_stays_online_or_is_reopened(here, minio, bucket):
     assert PAGE in await shown(minio, name)
 
 
+async def test_public_policy_arrives_although_minio_reorders_it_in_every_response(here, minio, bucket):
+    name = minio.new_bucket()
+    statement = named(name, allow("/www/*", *(f"/folder{number}/*" for number in range(12))))
+    minio.s3.put_bucket_policy(Bucket=name, Policy=json.dumps({"Version": "2012-10-17", "Statement": [statement]}))
+    minio.s3.put_object(Bucket=name, Key=PAGE, Body=b"page")
+    for _ in range(2):
+        await mirror(f"minio:{name}", f"here:{name}")
+        assert await shown(here, name) == {PAGE}
+
+
 async def test_grant_that_was_added_to_a_copied_acl_stays(here, there, bucket):
     await fill(here, bucket, "acl")
     await mirror(f"here:{bucket}", "there:")

@@ -24,7 +24,7 @@ from dynafs.mirror.inventory import Inventory
 from dynafs.mirror.options import SettingName
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3 import policies
-from dynafs.mirror.s3.configuration import Unsupported
+from dynafs.mirror.s3.configuration import SETTINGS, Unsupported
 from dynafs.mirror.s3.documents import Document
 from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.folder import Folder
@@ -69,6 +69,8 @@ class Visitors:
         self._inventory = inventory
         self._bucket = context.target.bucket
         self._had_target = has_target
+        #: The policies that this pass has met, each in its first spelling.
+        self._spellings: list[str] = []
         self.own = OwnAccess(context)
         self._outages = Outages(context, inventory, self.own)
         self._skipped = frozenset(SettingName) if self._source.prefix or self._target.prefix else self._options.skipped
@@ -179,7 +181,7 @@ class Visitors:
         held = f"the setting {name}, which could expose private objects"
         now = self._read_source()
         is_steady = self._before_listing == self._after_listing == now
-        if not is_steady or wanted != (self.completed(now.policy) if name is _POLICY else now.acl):
+        if not is_steady or not _is_same(name, wanted, self.completed(now.policy) if name is _POLICY else now.acl):
             return f"not carried until the source's public access stays the same for a whole pass: {held}"
         if has_failures:
             return f"not carried until the failed objects are: {held}"
@@ -362,7 +364,15 @@ class Visitors:
 
     def _policy_of(self, folder: Folder) -> str | None:
         policy = self._read(folder, _POLICY)
-        return policies.renamed(policy, folder.bucket, self._target.bucket) if policy else None
+        return self._as_first_met(policies.renamed(policy, folder.bucket, self._target.bucket)) if policy else None
+
+    def _as_first_met(self, policy: str) -> str:
+        """Return one text for equal policies. MinIO orders their lists anew in every response."""
+        for earlier in self._spellings:
+            if _is_same(_POLICY, earlier, policy):
+                return earlier
+        self._spellings.append(policy)
+        return policy
 
     def _is_restricted(self, folder: Folder) -> bool:
         return "RestrictPublicBuckets" in switches(self._read(folder, _BLOCK))
@@ -381,3 +391,7 @@ class Visitors:
         except RequestFailed as error:
             if error.is_transient or name not in self._skipped:
                 raise
+
+
+def _is_same(name: SettingName, one: str | None, other: str | None) -> bool:
+    return one == other or bool(one and other and SETTINGS[name].is_same(one, other))
