@@ -1,3 +1,3 @@
 """dynafs: a Dynamo-style, quorum-replicated object store. Start reading at ARCHITECTURE.md."""
 
-__version__ = "1.0.0rc1"
+__version__ = "1.0.0"

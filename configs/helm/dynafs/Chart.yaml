@@ -2,6 +2,6 @@ apiVersion: v2
 name: dynafs
 description: A quorum-replicated object store with an S3 API
 type: application
-version: 1.0.0-rc1
-appVersion: "1.0.0rc1"
+version: 1.0.0
+appVersion: "1.0.0"
 kubeVersion: ">=1.25.0-0"
