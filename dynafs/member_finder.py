@@ -4,20 +4,20 @@ import asyncio
 from collections.abc import Mapping
 from contextlib import suppress
 
+from dynafs.cluster.membership import Discovery, Gossip, Liveness, RingRegister, SelfStatus
+from dynafs.cluster.membership.discovery import AskAt
+from dynafs.cluster.membership.gossip import GossipObserver, NodeInfo, advertised_ip
 from dynafs.config import Settings, joined, split_address
 from dynafs.config.addresses import has_host_name
 from dynafs.config.interfaces import EVERY_HOST
+from dynafs.core.wire.handshake import Hello
 from dynafs.errors import GossipFailed
-from dynafs.membership import Discovery, Gossip, Liveness, RingRegister, SelfStatus
-from dynafs.membership.discovery import AskAt
-from dynafs.membership.gossip import GossipObserver, NodeInfo, advertised_ip
-from dynafs.observe.events import get_logger
-from dynafs.peers import PeerPool
-from dynafs.peers.whereabouts import Source
-from dynafs.ports import Store
+from dynafs.local.observe.events import get_logger
+from dynafs.local.peers import PeerPool
+from dynafs.local.peers.whereabouts import Source
+from dynafs.local.ports import Store
+from dynafs.local.storage.index.stored import decode_stored
 from dynafs.services import Services
-from dynafs.storage.index.stored import decode_stored
-from dynafs.wire.handshake import Hello
 
 log = get_logger()
 

@@ -13,49 +13,49 @@ from dynafs.admin.space.directories import Directories
 from dynafs.aiohttp_internals import check_aiohttp
 from dynafs.attach import Prompt
 from dynafs.background.compaction.checkpointing import Checkpointer
+from dynafs.cluster.membership import Discovery, DiskHistory, Gossip, Liveness, RingRegister, SelfStatus
+from dynafs.cluster.membership.discovery import find_cluster
+from dynafs.cluster.membership.former_cluster import may_have_former_cluster, wait_for_former_member
+from dynafs.cluster.membership.own_address import OwnAddress
+from dynafs.cluster.membership.peer_keys import PeerKeys
+from dynafs.cluster.membership.self_status import RestartChecker
+from dynafs.cluster.membership.starting_ring import FOUNDING_FACT, check_ring, load_founding, load_ring, store_founding
+from dynafs.cluster.membership.stored_ring import RingFile, check_disks, ring_outside_index, write_ring_file
 from dynafs.config import Settings, joined, split_address
 from dynafs.config.client_addresses import client_address
 from dynafs.config.time_limits import TimeLimits
+from dynafs.core.ring import Member, Ring, place
+from dynafs.core.ring.machines import Location
+from dynafs.core.ring.node_keys import fingerprint
+from dynafs.core.ring.transition import RingState
+from dynafs.core.wire.erasure import check_backend
+from dynafs.core.wire.handshake import WIRE_VERSION, Hello
+from dynafs.core.wire.handshake_messages import Refusal
+from dynafs.core.wire.identity import Identity
+from dynafs.core.wire.messages.ring import AskIntroduction, Introduction
+from dynafs.core.wire.ring import encode_ring_state, wire_version_min
 from dynafs.http import HttpServer, take_descriptors, warn_of_descriptor_limit
 from dynafs.http.webhooks import HttpWebhooks
+from dynafs.local.observe.assertions import FailedAssertions
+from dynafs.local.observe.events import get_logger
+from dynafs.local.observe.failures import Failures
+from dynafs.local.peers import PeerListener, PeerPool
+from dynafs.local.peers.announced_limits import AnnouncedLimits
+from dynafs.local.peers.asking import ask_at
+from dynafs.local.peers.connection import FramedConnection
+from dynafs.local.peers.credentials import Credentials, Judge
+from dynafs.local.peers.duplicates import STARTED_TWICE, Duplicates
+from dynafs.local.peers.own_claim import OwnClaim
+from dynafs.local.ports import Answer
+from dynafs.local.storage import open_store_in
+from dynafs.local.storage.checkpoints import CheckpointWriter
+from dynafs.local.storage.directory import GENERATION_SIZE_BYTES, KEY_SIZE_BYTES, DataDirectory
+from dynafs.local.storage.index_home import index_home_of, open_directory
+from dynafs.local.storage.remains import Remains
+from dynafs.local.storage.revocations import reconcile_revocations
 from dynafs.member_finder import GOSSIP_FACT, MemberFinder, resolved_address
-from dynafs.membership import Discovery, DiskHistory, Gossip, Liveness, RingRegister, SelfStatus
-from dynafs.membership.discovery import find_cluster
-from dynafs.membership.former_cluster import may_have_former_cluster, wait_for_former_member
-from dynafs.membership.own_address import OwnAddress
-from dynafs.membership.peer_keys import PeerKeys
-from dynafs.membership.self_status import RestartChecker
-from dynafs.membership.starting_ring import FOUNDING_FACT, check_ring, load_founding, load_ring, store_founding
-from dynafs.membership.stored_ring import RingFile, check_disks, ring_outside_index, write_ring_file
-from dynafs.observe.assertions import FailedAssertions
-from dynafs.observe.events import get_logger
-from dynafs.observe.failures import Failures
-from dynafs.peers import PeerListener, PeerPool
-from dynafs.peers.announced_limits import AnnouncedLimits
-from dynafs.peers.asking import ask_at
-from dynafs.peers.connection import FramedConnection
-from dynafs.peers.credentials import Credentials, Judge
-from dynafs.peers.duplicates import STARTED_TWICE, Duplicates
-from dynafs.peers.own_claim import OwnClaim
-from dynafs.ports import Answer
-from dynafs.ring import Member, Ring, place
-from dynafs.ring.machines import Location
-from dynafs.ring.node_keys import fingerprint
-from dynafs.ring.transition import RingState
 from dynafs.services import Ground, Services
-from dynafs.storage import open_store_in
-from dynafs.storage.checkpoints import CheckpointWriter
-from dynafs.storage.directory import GENERATION_SIZE_BYTES, KEY_SIZE_BYTES, DataDirectory
-from dynafs.storage.index_home import index_home_of, open_directory
-from dynafs.storage.remains import Remains
-from dynafs.storage.revocations import reconcile_revocations
 from dynafs.system import SystemClock, keep_freed_memory
-from dynafs.wire.erasure import check_backend
-from dynafs.wire.handshake import WIRE_VERSION, Hello
-from dynafs.wire.handshake_messages import Refusal
-from dynafs.wire.identity import Identity
-from dynafs.wire.messages.ring import AskIntroduction, Introduction
-from dynafs.wire.ring import encode_ring_state, wire_version_min
 
 __all__ = ["FOUNDING_FACT", "GOSSIP_FACT", "Node", "ring_of"]
 

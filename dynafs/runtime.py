@@ -11,18 +11,18 @@ from typing import Any
 
 import msgspec
 
+from dynafs.cluster.membership.self_status import RestartChecker
 from dynafs.config import Settings
 from dynafs.config.origins import Origin
+from dynafs.core.ring.machines import FirstCopies
+from dynafs.core.ring.names import NODE_RULE, excerpt, is_node_name
 from dynafs.errors import ConfigError
-from dynafs.membership.self_status import RestartChecker
+from dynafs.local.observe.events import get_logger
+from dynafs.local.observe.service_manager import FOUNDING, SEEKING, UNSTAGED, report_end, report_rest, report_status
+from dynafs.local.observe.supervision import cancel_and_wait, on_loop_failure, supervised
+from dynafs.local.storage.directory import name_in
 from dynafs.node import Node
-from dynafs.observe.events import get_logger
-from dynafs.observe.service_manager import FOUNDING, SEEKING, UNSTAGED, report_end, report_rest, report_status
-from dynafs.observe.supervision import cancel_and_wait, on_loop_failure, supervised
-from dynafs.ring.machines import FirstCopies
-from dynafs.ring.names import NODE_RULE, excerpt, is_node_name
 from dynafs.services import Services
-from dynafs.storage.directory import name_in
 from dynafs.system import switch_threads_sooner, tame_garbage_collector
 
 log = get_logger()

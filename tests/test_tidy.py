@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from dynafs.config import MemberSettings, Section, Settings
-from dynafs.observe.events import CATALOGUE
+from dynafs.local.observe.events import CATALOGUE
 from tools.lock import LOCK_FILES, header
 
 pytestmark = pytest.mark.everyday
@@ -20,7 +20,16 @@ PRODUCT = sorted((ROOT / "dynafs").rglob("*.py"))
 FUNCTION_LINES_MAX = 60
 BANNED_NAMES = {"utils", "util", "common", "helpers", "misc", "base", "manager"}
 #: Only these may look at a clock or draw randomness; all others are handed both.
-CLOCK_ROOMS = ("threads/", "system.py", "cli/", "http/", "storage/", "observe/", "peers/pool.py", "sim/sweep.py")
+CLOCK_ROOMS = (
+    "local/threads/",
+    "system.py",
+    "cli/",
+    "http/",
+    "local/storage/",
+    "local/observe/",
+    "local/peers/pool.py",
+    "sim/sweep.py",
+)
 #: Public methods whose names say all.
 UNDOCUMENTED = ("size_bytes", "room", "is_full", "show", "emit")
 #: Files whose constants are tables with a call in each row.

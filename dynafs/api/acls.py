@@ -3,7 +3,7 @@
 import msgspec
 
 from dynafs.api.result import Result
-from dynafs.files.acls import Acl, AclBlock, AclMode
+from dynafs.core.files.acls import Acl, AclBlock, AclMode
 
 
 class AclModeChange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

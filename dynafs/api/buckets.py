@@ -5,13 +5,13 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from dynafs.access import BucketRight
 from dynafs.api.result import Result
 from dynafs.api.scalars import Copies, Count
-from dynafs.files.lifecycle import NO_RULES, Lifecycle
-from dynafs.files.policy import CHUNK_SIZE_BYTES_MAX, CHUNK_SIZE_BYTES_MIN, BucketPolicy
-from dynafs.files.quota import Quota
-from dynafs.files.versioning import VersioningMode
+from dynafs.core.access import BucketRight
+from dynafs.core.files.lifecycle import NO_RULES, Lifecycle
+from dynafs.core.files.policy import CHUNK_SIZE_BYTES_MAX, CHUNK_SIZE_BYTES_MIN, BucketPolicy
+from dynafs.core.files.quota import Quota
+from dynafs.core.files.versioning import VersioningMode
 
 _CHUNK_SIZES = [1 << bits for bits in range(CHUNK_SIZE_BYTES_MIN.bit_length() - 1, CHUNK_SIZE_BYTES_MAX.bit_length())]
 

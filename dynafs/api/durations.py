@@ -3,8 +3,8 @@
 import re
 from typing import NamedTuple
 
+from dynafs.core.ring.names import excerpt
 from dynafs.errors import RequestInvalid
-from dynafs.ring.names import excerpt
 
 _LENGTH_MAX = 64
 _DAY_MS = 86_400_000

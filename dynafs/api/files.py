@@ -7,7 +7,7 @@ from msgspec import Meta
 from dynafs.api.locks import VersionRetention
 from dynafs.api.result import Result
 from dynafs.api.scalars import Count, UnixMs
-from dynafs.files.acls import Acl
+from dynafs.core.files.acls import Acl
 
 #: The values of X-Dynafs-Encryption.
 BY_MASTER_KEY = "SSE-S3"

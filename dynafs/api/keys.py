@@ -6,12 +6,12 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from dynafs.access.key import GRANTS_MAX, ID_PATTERN, NAME_SIZE_MAX, SECRET_PATTERN
-from dynafs.access.provider import Trust
-from dynafs.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, BucketRight, ClusterRight
-from dynafs.access.signed_url import LIFETIME_S_MAX
 from dynafs.api.result import Result
 from dynafs.api.scalars import BucketName, FilePath, UnixMs, VersionId
+from dynafs.core.access.key import GRANTS_MAX, ID_PATTERN, NAME_SIZE_MAX, SECRET_PATTERN
+from dynafs.core.access.provider import Trust
+from dynafs.core.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, BucketRight, ClusterRight
+from dynafs.core.access.signed_url import LIFETIME_S_MAX
 
 KeyId = Annotated[str, Meta(extra_json_schema={"pattern": f"^{ID_PATTERN.pattern}$"})]
 #: A bucket, BUCKET/FOLDER, or the beginning of bucket names followed by "*".

@@ -5,7 +5,7 @@ from msgspec import UNSET, UnsetType
 from dynafs.api.result import Result
 from dynafs.api.scalars import Count, UnixMs
 from dynafs.api.versions import VersioningChange
-from dynafs.files.lifecycle import Lifecycle, LifecycleRules
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRules
 
 
 class RuleProposal(VersioningChange, frozen=True):

@@ -4,7 +4,7 @@ import msgspec
 
 from dynafs.api.result import Result
 from dynafs.api.scalars import UnixMs
-from dynafs.files.versioning import DefaultRetention, RetentionMode
+from dynafs.core.files.versioning import DefaultRetention, RetentionMode
 
 
 class VersionRetention(Result, frozen=True):

@@ -6,7 +6,7 @@ from msgspec import UNSET, UnsetType
 from dynafs.api.operating.status import ClusterStatus
 from dynafs.api.result import Result
 from dynafs.api.scalars import Count, UnixMs
-from dynafs.files.notifications import Rules
+from dynafs.core.files.notifications import Rules
 
 
 class FileEvent(Result, frozen=True):

@@ -6,9 +6,9 @@ from typing import Annotated
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from dynafs.access.provider import NAME_PATTERN, Provider
-from dynafs.access.rights import ClusterRight
 from dynafs.api.keys import Grants, KeyName
+from dynafs.core.access.provider import NAME_PATTERN, Provider
+from dynafs.core.access.rights import ClusterRight
 
 ProviderName = Annotated[str, Meta(extra_json_schema={"pattern": f"^{NAME_PATTERN.pattern}$"})]
 _Word = Annotated[str, Meta(min_length=1, max_length=255)]

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from dynafs.api.buckets import Bucket, Buckets
 from dynafs.api.headers import FORMAT, SPEC_FORMAT
 from dynafs.api.keys import Key, Keys, MadeKey, Session
-from dynafs.files.lifecycle import Lifecycle
+from dynafs.core.files.lifecycle import Lifecycle
 
 T = TypeVar("T")
 

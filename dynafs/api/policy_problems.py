@@ -5,9 +5,9 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 
-from dynafs.access.policy import parse_policy
-from dynafs.access.policy.key_policies import key_policy_text
 from dynafs.api.policies import PolicyProblem
+from dynafs.core.access.policy import parse_policy
+from dynafs.core.access.policy.key_policies import key_policy_text
 from dynafs.errors import PolicyInvalid
 
 _SEPARATORS = re.compile(r"[\s,:\ufeff]*")

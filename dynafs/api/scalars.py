@@ -8,12 +8,19 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from dynafs.files.history.ids import ID_PATTERN, NULL_ID
-from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES
-from dynafs.files.name import BUCKET_PATTERN, PATH_SIZE_BYTES_MAX
-from dynafs.ring.change import CODE_OFF
-from dynafs.ring.fragments import CODE
-from dynafs.ring.names import BYTES_PER_S_MAX, HOST_LENGTH_MAX, LABEL_LENGTH_MAX, NODE_PATTERN, WEIGHT_MAX, WEIGHT_MIN
+from dynafs.core.files.history.ids import ID_PATTERN, NULL_ID
+from dynafs.core.files.manifest import CHUNK_ID_SIZE_BYTES
+from dynafs.core.files.name import BUCKET_PATTERN, PATH_SIZE_BYTES_MAX
+from dynafs.core.ring.change import CODE_OFF
+from dynafs.core.ring.fragments import CODE
+from dynafs.core.ring.names import (
+    BYTES_PER_S_MAX,
+    HOST_LENGTH_MAX,
+    LABEL_LENGTH_MAX,
+    NODE_PATTERN,
+    WEIGHT_MAX,
+    WEIGHT_MIN,
+)
 
 _LABEL = "[a-zA-Z0-9_-]{1,63}"
 _GROUP = "[0-9a-fA-F]{1,4}"

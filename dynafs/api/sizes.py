@@ -2,8 +2,8 @@
 
 import re
 
+from dynafs.core.ring.names import excerpt
 from dynafs.errors import RequestInvalid
-from dynafs.ring.names import excerpt
 
 _LENGTH_MAX = 64
 _SIZE_BYTES_MAX = 1 << 62

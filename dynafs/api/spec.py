@@ -6,21 +6,21 @@ from typing import Annotated, Any, Literal
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from dynafs.access.rights import BucketRight, ClusterRight
 from dynafs.api.buckets import NewBucket
 from dynafs.api.keys import Grants, KeyId, KeyName, Secret
 from dynafs.api.notifications import TargetSpec
 from dynafs.api.oidc import ProviderSpec, RoleSpec
 from dynafs.api.result import Result
 from dynafs.api.scalars import BucketName, Copies, Count
-from dynafs.files.acl_controls import Ownership, Switch
-from dynafs.files.acls import AclMode
-from dynafs.files.cors import CorsRules
-from dynafs.files.lifecycle import LifecycleRules
-from dynafs.files.notifications import Rules
-from dynafs.files.quota import Quota
-from dynafs.files.versioning import DefaultRetention, VersioningMode
-from dynafs.files.website import Website
+from dynafs.core.access.rights import BucketRight, ClusterRight
+from dynafs.core.files.acl_controls import Ownership, Switch
+from dynafs.core.files.acls import AclMode
+from dynafs.core.files.cors import CorsRules
+from dynafs.core.files.lifecycle import LifecycleRules
+from dynafs.core.files.notifications import Rules
+from dynafs.core.files.quota import Quota
+from dynafs.core.files.versioning import DefaultRetention, VersioningMode
+from dynafs.core.files.website import Website
 
 SPEC_SIZE_BYTES_MAX = 8 << 20
 #: The path to a value, such as ("buckets", "photos", "cors", 0).

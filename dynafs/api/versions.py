@@ -9,8 +9,8 @@ from dynafs.api.errors import ErrorDetail
 from dynafs.api.locks import VersionRetention
 from dynafs.api.result import Result
 from dynafs.api.scalars import Count, PastTime, UnixMs
-from dynafs.files.lifecycle import Days
-from dynafs.files.versioning import DefaultRetention, VersioningMode
+from dynafs.core.files.lifecycle import Days
+from dynafs.core.files.versioning import DefaultRetention, VersioningMode
 
 RestoreAction = Literal["restored", "deleted", "unavailable", "conflict", "failed"]
 

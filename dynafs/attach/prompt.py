@@ -12,8 +12,8 @@ from typing import cast
 import msgspec
 
 from dynafs.attach.address import SOCKET_NAME, short_path
-from dynafs.observe.events import get_logger
-from dynafs.observe.supervision import reporting
+from dynafs.local.observe.events import get_logger
+from dynafs.local.observe.supervision import reporting
 
 log = get_logger()
 

@@ -7,12 +7,11 @@ from typing import TypeVar
 
 import typer
 
-from dynafs.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, BucketRight, ClusterRight
 from dynafs.api.durations import parse_duration
 from dynafs.api.sizes import parse_bytes_per_s
 from dynafs.config.addresses import is_unspecified, joined
-from dynafs.errors import RequestInvalid
-from dynafs.ring.names import (
+from dynafs.core.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, BucketRight, ClusterRight
+from dynafs.core.ring.names import (
     BYTES_PER_S_MAX,
     MIB_PER_S_MAX,
     checked_address,
@@ -22,6 +21,7 @@ from dynafs.ring.names import (
     excerpt,
     is_address,
 )
+from dynafs.errors import RequestInvalid
 
 T = TypeVar("T")
 

@@ -5,11 +5,11 @@ from typing import Annotated
 
 import typer
 
-from dynafs.access.key import ANONYMOUS_ID, ID_PATTERN, ROOT_KEY
 from dynafs.api.keys import Key
 from dynafs.cli.connection import Connection
 from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
+from dynafs.core.access.key import ANONYMOUS_ID, ID_PATTERN, ROOT_KEY
 from dynafs.errors import NotFound, RequestInvalid, ServerRefused
 from dynafs.errors.spelling import did_you_mean
 

@@ -13,9 +13,9 @@ from dynafs.cli.connection import Connection
 from dynafs.cli.output import EXIT_REFUSED, confirm, fail
 from dynafs.cli.terminal import err, is_attended, out
 from dynafs.client import DynafsClient
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
+from dynafs.core.files.rule_clauses import clauses_of, joined
 from dynafs.errors import ServerRefused
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
-from dynafs.files.rule_clauses import clauses_of, joined
 
 T = TypeVar("T")
 

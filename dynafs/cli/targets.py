@@ -8,7 +8,7 @@ from typing import Annotated, Any
 
 import typer
 
-from dynafs.ring.names import excerpt
+from dynafs.core.ring.names import excerpt
 
 _SCHEME = re.compile(r"^(s3|dynafs)://", re.ASCII | re.IGNORECASE)
 

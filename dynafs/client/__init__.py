@@ -29,8 +29,8 @@ from dynafs.client.client import DynafsClient, Prefix
 from dynafs.client.emptying import delete_prefix
 from dynafs.client.remote_file import RemoteFile
 from dynafs.client.source import LocalSource, open_source, open_standard_input
-from dynafs.files.notifications import NotificationRule
-from dynafs.files.versioning import DefaultRetention, RetentionMode
+from dynafs.core.files.notifications import NotificationRule
+from dynafs.core.files.versioning import DefaultRetention, RetentionMode
 
 __all__ = [
     "DefaultRetention",

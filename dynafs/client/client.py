@@ -37,12 +37,12 @@ from dynafs.client.terms import write_terms
 from dynafs.client.trace import TraceCalls
 from dynafs.client.uploads import UploadCalls
 from dynafs.client.versions import Time, VersionCalls, version_query
+from dynafs.core.files import FileName
+from dynafs.core.files.content_type import guess_content_type
+from dynafs.core.files.history.ids import NULL_ID
+from dynafs.core.files.lifecycle import Lifecycle
+from dynafs.core.files.quota import Quota
 from dynafs.errors import AnswerUnexpected, ContentMismatch, DynafsError, RequestInvalid
-from dynafs.files import FileName
-from dynafs.files.content_type import guess_content_type
-from dynafs.files.history.ids import NULL_ID
-from dynafs.files.lifecycle import Lifecycle
-from dynafs.files.quota import Quota
 
 __all__ = ["CONNECT_TIMEOUT_S", "IDLE_TIMEOUT_S", "PIECE_SIZE_BYTES", "DynafsClient", "Prefix", "RemoteFile", "Source"]
 

@@ -23,6 +23,7 @@ from dynafs.client.requests.connection import Connection, encoded
 from dynafs.client.requests.urls import quoted, quoted_name
 from dynafs.client.terms import write_terms
 from dynafs.client.versions import version_query
+from dynafs.core.files import FileName
 from dynafs.errors import (
     AnswerUnexpected,
     DynafsError,
@@ -33,7 +34,6 @@ from dynafs.errors import (
     ServerRefused,
     ServerUnreachable,
 )
-from dynafs.files import FileName
 
 #: Single deletes in flight at an older node.
 SINGLES_AT_ONCE = 8

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from blake3 import blake3
 
 from dynafs.client.portable import OPEN_FLAGS, read_at
-from dynafs.files.version import etag_of
+from dynafs.core.files.version import etag_of
 
 PIECE_SIZE_BYTES = 1 << 20
 

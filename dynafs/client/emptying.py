@@ -14,8 +14,8 @@ from dynafs.client.client import DynafsClient, Prefix
 from dynafs.client.cutoff import Cutoff
 from dynafs.client.deletes import SINGLES_AT_ONCE, delete_all, refusal_of
 from dynafs.client.requests.retries import asks_for_patience, delete_with_retries, for_each
+from dynafs.core.files.history.ids import NULL_ID
 from dynafs.errors import DynafsError, NotFound, NotSupported, RequestInvalid, ServerRefused, TargetChanged
-from dynafs.files.history.ids import NULL_ID
 
 T = TypeVar("T")
 

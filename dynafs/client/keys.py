@@ -2,10 +2,10 @@
 
 from collections.abc import Mapping, Sequence
 
-from dynafs.access.rights import BucketRight, ClusterRight
 from dynafs.api.keys import Key, KeyExpiry, KeyGrant, Keys, KeySecret, MadeKey, NewKey, Session, SignedUrl, UrlToSign
 from dynafs.client.requests.connection import Connection, encoded
 from dynafs.client.requests.urls import quoted
+from dynafs.core.access.rights import BucketRight, ClusterRight
 
 
 class KeyCalls(Connection):

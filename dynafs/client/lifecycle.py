@@ -3,7 +3,7 @@
 from dynafs.api.lifecycle import RulePreview, RuleProposal, RuleWait
 from dynafs.client.requests.connection import Connection, encoded
 from dynafs.client.requests.urls import quoted
-from dynafs.files.lifecycle import Lifecycle
+from dynafs.core.files.lifecycle import Lifecycle
 
 
 class LifecycleCalls(Connection):

@@ -9,7 +9,7 @@ from dynafs.api.notifications import FileEvent, NewTarget, Notifications, Target
 from dynafs.client.requests.connection import JSON_SIZE_BYTES_MAX, body_of, encoded
 from dynafs.client.requests.streams import StreamCalls
 from dynafs.client.requests.urls import quoted
-from dynafs.files.notifications import NotificationRule, Rules
+from dynafs.core.files.notifications import NotificationRule, Rules
 
 
 class NotificationCalls(StreamCalls):

@@ -7,7 +7,7 @@ from dynafs.api.public import PublicClosure, PublicEntries
 from dynafs.client.requests.connection import Connection, encoded
 from dynafs.client.requests.urls import quoted, quoted_name
 from dynafs.client.versions import version_query
-from dynafs.files.acls import Acl, AclMode
+from dynafs.core.files.acls import Acl, AclMode
 
 
 class PublicCalls(Connection):

@@ -8,9 +8,9 @@ import aiohttp
 from dynafs.api import headers as fields
 from dynafs.client.digest import PIECE_SIZE_BYTES, ContentDigest, Md5Digest
 from dynafs.client.requests.failures import reason_of
+from dynafs.core.files.policy import CHUNK_SIZE_BYTES_MAX, CHUNK_SIZE_BYTES_MIN
+from dynafs.core.files.version import ETAG_DIGEST
 from dynafs.errors import ContentMismatch, ServerUnreachable
-from dynafs.files.policy import CHUNK_SIZE_BYTES_MAX, CHUNK_SIZE_BYTES_MIN
-from dynafs.files.version import ETAG_DIGEST
 
 _ETAG = re.compile(r"[0-9a-f]{32}")
 

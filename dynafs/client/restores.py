@@ -14,8 +14,8 @@ from dynafs.client.requests.connection import encoded
 from dynafs.client.requests.routed import RoutedConnection
 from dynafs.client.requests.urls import quoted
 from dynafs.client.versions import Time, version_query
+from dynafs.core.files import FileName
 from dynafs.errors import AnswerUnexpected, OutcomeUnknown, Overloaded
-from dynafs.files import FileName
 
 
 class RestoreCalls(RoutedConnection):

@@ -10,7 +10,7 @@ from dynafs.client.requests.connection import Connection, encoded
 from dynafs.client.requests.pages import pages
 from dynafs.client.requests.urls import quoted
 from dynafs.client.terms import write_terms
-from dynafs.files import FileName
+from dynafs.core.files import FileName
 
 
 class UploadCalls(Connection):

@@ -13,10 +13,10 @@ from dynafs.client.requests.connection import Connection, encoded
 from dynafs.client.requests.pages import Prefix, pages
 from dynafs.client.requests.urls import quoted, quoted_name
 from dynafs.client.terms import write_terms
+from dynafs.core.files import FileName
+from dynafs.core.files.history.ids import check_version_id
+from dynafs.core.files.versioning import DefaultRetention, RetentionMode
 from dynafs.errors import RequestInvalid
-from dynafs.files import FileName
-from dynafs.files.history.ids import check_version_id
-from dynafs.files.versioning import DefaultRetention, RetentionMode
 from dynafs.system import SystemClock
 
 #: A datetime, or text such as "2h", "2026-12-24" or ISO 8601. Without an offset it is in this machine's time zone.

@@ -3,8 +3,8 @@
 import ipaddress
 from functools import lru_cache
 
+from dynafs.core.ring.names import excerpt, split_address
 from dynafs.errors import RequestInvalid
-from dynafs.ring.names import excerpt, split_address
 
 __all__ = [
     "client_network",

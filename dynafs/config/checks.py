@@ -12,13 +12,13 @@ from dynafs.config.defaults import gossip_port_for
 from dynafs.config.master_key import check_encryption
 from dynafs.config.problems import Problems
 from dynafs.config.sections import Section, Settings, fields_of
+from dynafs.core.files.layout import read_size_bytes
+from dynafs.core.files.name import BUCKET_PATTERN
+from dynafs.core.quorum.policy import QuorumPolicy
+from dynafs.core.ring.keyspace import PARTITION_COUNT_MAX
+from dynafs.core.ring.names import checked_address, checked_label, checked_node, excerpt, is_address, is_host
 from dynafs.errors import PolicyRefused, RequestInvalid
 from dynafs.errors.counts import counted
-from dynafs.files.layout import read_size_bytes
-from dynafs.files.name import BUCKET_PATTERN
-from dynafs.quorum.policy import QuorumPolicy
-from dynafs.ring.keyspace import PARTITION_COUNT_MAX
-from dynafs.ring.names import checked_address, checked_label, checked_node, excerpt, is_address, is_host
 
 SECRET_SIZE_BYTES_MIN = 16
 #: Keeps a request with a token below the smallest configurable limits for headers.

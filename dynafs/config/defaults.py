@@ -7,7 +7,7 @@ from typing import Any
 from dynafs.config.addresses import is_unspecified, joined, split_address
 from dynafs.config.overrides import Tables, merged
 from dynafs.config.sections import HttpSettings, NodeSettings, Settings
-from dynafs.ring.names import is_address
+from dynafs.core.ring.names import is_address
 
 LOOPBACK = "127.0.0.1"
 HTTP_PORT = 8080

@@ -5,7 +5,7 @@ from dynafs.config.defaults import LOOPBACK
 from dynafs.config.interfaces import EVERY_HOST
 from dynafs.config.overrides import Tables
 from dynafs.config.sections import Settings
-from dynafs.ring.names import is_address
+from dynafs.core.ring.names import is_address
 
 
 def listen_host(advertised: str) -> str:

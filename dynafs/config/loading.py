@@ -21,8 +21,8 @@ from dynafs.config.problems import Problems
 from dynafs.config.secret_files import fill_secrets
 from dynafs.config.sections import Section, Settings, fields_of
 from dynafs.config.user_files import decode_text, user_path
+from dynafs.core.ring.names import excerpt
 from dynafs.errors import ConfigError, RequestInvalid
-from dynafs.ring.names import excerpt
 
 FILE_SIZE_BYTES_MAX = 4 << 20
 #: The largest integer of TOML.

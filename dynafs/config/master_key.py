@@ -13,7 +13,7 @@ from dynafs.config.problems import Problems
 from dynafs.config.secret_files import SIZE_BYTES_MAX, check_private
 from dynafs.config.sections import EncryptionSettings, Settings
 from dynafs.config.user_files import decode_text, expand_home
-from dynafs.files.envelope import KEY_SIZE_BYTES
+from dynafs.core.files.envelope import KEY_SIZE_BYTES
 
 #: {field of [encryption]: its environment variable}. Both also exist with the suffix for a file.
 MASTER_KEYS = {"master_key": "DYNAFS_MASTER_KEY", "master_key_previous": "DYNAFS_MASTER_KEY_PREVIOUS"}

@@ -8,7 +8,7 @@ from typing import Any, Literal, get_origin
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import SECRETS
 from dynafs.config.sections import SECRET_FIELDS, Settings, fields_of
-from dynafs.ring.names import excerpt
+from dynafs.core.ring.names import excerpt
 
 #: Parsed TOML: {section: {field: value}}, not validated yet.
 Tables = dict[str, Any]

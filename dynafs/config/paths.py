@@ -9,7 +9,7 @@ from typing import Any
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import SECRETS
 from dynafs.config.user_files import expand_home
-from dynafs.ring.names import excerpt
+from dynafs.core.ring.names import excerpt
 
 #: (section, field)
 PATHS = (

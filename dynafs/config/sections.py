@@ -10,9 +10,9 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
-from dynafs.files.policy import CHUNK_SIZE_BYTES_MAX, CHUNK_SIZE_BYTES_MIN, KIB, MIB, BucketPolicy
-from dynafs.ring.keyspace import PARTITION_COUNT_MAX
-from dynafs.ring.names import PORT_MAX, WEIGHT_MAX, WEIGHT_MIN
+from dynafs.core.files.policy import CHUNK_SIZE_BYTES_MAX, CHUNK_SIZE_BYTES_MIN, KIB, MIB, BucketPolicy
+from dynafs.core.ring.keyspace import PARTITION_COUNT_MAX
+from dynafs.core.ring.names import PORT_MAX, WEIGHT_MAX, WEIGHT_MIN
 
 DAY_S = 86_400
 #: Fields that logs, errors and prompts never show.

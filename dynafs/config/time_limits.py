@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable
 from typing import NamedTuple, Self
 
 from dynafs.config.sections import Settings, TimeoutSettings
-from dynafs.wire.handshake import NodeLimits
+from dynafs.core.wire.handshake import NodeLimits
 
 #: Steps of a decision, each of T at most. A read has the read itself, asking for whole records, and a repair; a
 #: conditional write has two rounds, and the work on rows between them.

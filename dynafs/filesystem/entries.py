@@ -4,7 +4,7 @@ import errno
 from collections.abc import Iterator
 from typing import Any, Protocol
 
-from dynafs.causality import Stamp
+from dynafs.core.causality import Stamp
 from dynafs.errors import AnswerUnexpected
 from dynafs.filesystem.os_errors import os_error
 

@@ -6,7 +6,7 @@ from secrets import token_hex
 from dynafs.api.uploads import NewUpload
 from dynafs.client import DynafsClient
 from dynafs.client.body import Body
-from dynafs.files.content_type import guess_content_type
+from dynafs.core.files.content_type import guess_content_type
 from dynafs.filesystem.entries import split
 from dynafs.filesystem.session import Session
 

@@ -2,14 +2,14 @@
 
 from contextlib import suppress
 
-from dynafs.access import Action
+from dynafs.core.access import Action
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.acls import PRIVATE, PUBLIC_READ, Acl, acl_of, kept_private, refuser_of
+from dynafs.core.files.history.changes import SetAcl
 from dynafs.errors import NotFound, RequestInvalid
-from dynafs.files import FileName, Version
-from dynafs.files.acls import PRIVATE, PUBLIC_READ, Acl, acl_of, kept_private, refuser_of
-from dynafs.files.history.changes import SetAcl
-from dynafs.gateway import Attributes, CopySource, Write
 from dynafs.http.access.conditions import present
 from dynafs.http.access.permissions import Access
+from dynafs.objects.gateway import Attributes, CopySource, Write
 
 
 def reading_acl(version_id: str | None) -> Action:

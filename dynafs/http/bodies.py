@@ -21,7 +21,7 @@ from dynafs.http.connections.intake import ChunkedIntake, Intake, SizedIntake
 from dynafs.http.connections.pace import Pace
 from dynafs.http.fields import check_plain_body
 from dynafs.http.request import ClientRequest
-from dynafs.peers.waking import UNWATCHED
+from dynafs.local.peers.waking import UNWATCHED
 
 #: Above it a float skips whole numbers.
 EXACT_NUMBER_MAX = 1 << 53

@@ -2,8 +2,8 @@
 
 from contextlib import suppress
 
+from dynafs.core.files.name import check_bucket
 from dynafs.errors import DynafsError, NameInvalid, QuorumError
-from dynafs.files.name import check_bucket
 from dynafs.http.recording.record import Subject
 
 

@@ -10,11 +10,10 @@ from typing import NamedTuple
 from aiohttp import web
 
 from dynafs.config import HttpSettings
-from dynafs.files import FileName, Version
-from dynafs.files.conditions import Conditions, Validators, needs_contents, select_ranges
-from dynafs.files.layout import SLICE_SIZE_BYTES
-from dynafs.files.ranges import ByteRange
-from dynafs.gateway import FileGateway
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.conditions import Conditions, Validators, needs_contents, select_ranges
+from dynafs.core.files.layout import SLICE_SIZE_BYTES
+from dynafs.core.files.ranges import ByteRange
 from dynafs.http.access.audit import subject_of
 from dynafs.http.access.permit import recheck
 from dynafs.http.connections.feeder import Feeder
@@ -22,6 +21,7 @@ from dynafs.http.connections.outflow import Outflow
 from dynafs.http.connections.outlet import Data
 from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.responses import not_modified_response, part_headers
+from dynafs.objects.gateway import FileGateway
 
 #: Beside this many downloads, another one begins paced: most of them are slow, and would drop their first slices.
 CROWD_COUNT = 128

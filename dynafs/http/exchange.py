@@ -11,10 +11,11 @@ from functools import partial
 
 from aiohttp import web
 
-from dynafs.access.session import SessionKey
-from dynafs.admission.scheduler import Scheduler
-from dynafs.admission.thread_share import ThreadShare
-from dynafs.admission.tickets import Metered
+from dynafs.cluster.admission.scheduler import Scheduler
+from dynafs.cluster.admission.thread_share import ThreadShare
+from dynafs.cluster.admission.tickets import Metered
+from dynafs.core.access.session import SessionKey
+from dynafs.core.files import FileName, Version
 from dynafs.errors import (
     BodyIncomplete,
     DynafsError,
@@ -24,7 +25,6 @@ from dynafs.errors import (
     VersionNotSupported,
 )
 from dynafs.errors.tracebacks import drop_tracebacks
-from dynafs.files import FileName, Version
 from dynafs.http.access.audit import DETAILS, NOTE_READ, SUBJECT, AuditLog, subject_of
 from dynafs.http.access.callers import CALLER, CLIENT, UNKNOWN, Caller, client_of
 from dynafs.http.access.proxies import Peer
@@ -38,9 +38,9 @@ from dynafs.http.recording.record import CLIENT_LEFT, RequestRecord, Subject
 from dynafs.http.request import ClientRequest
 from dynafs.http.request_log import RequestLog
 from dynafs.http.responses import EVENT_STREAM
+from dynafs.local.threads.sockets import is_moving
 from dynafs.services import Services
 from dynafs.system import CYCLE_BACKSTOP
-from dynafs.threads.sockets import is_moving
 
 #: Bytes of a header line besides its name and value: ": " and CRLF.
 HEADER_FRAME_SIZE_BYTES = 4

@@ -10,8 +10,8 @@ from dynafs.errors.blame import Blame, blame_of
 from dynafs.http.overload import count_overload
 from dynafs.http.recording.record import is_refusal
 from dynafs.http.request import OBJECTS, ClientRequest
-from dynafs.observe import metrics
-from dynafs.observe.failures import BRIEF, REPEATED, UNPROVEN, Rule, count_failure, public_text
+from dynafs.local.observe import metrics
+from dynafs.local.observe.failures import BRIEF, REPEATED, UNPROVEN, Rule, count_failure, public_text
 
 _OWN = REPEATED._replace(level="unavailable", unproven=UNPROVEN)
 _EFFECT = REPEATED._replace(level="unavailable", quiet=BRIEF, is_effect=True)

@@ -13,9 +13,9 @@ from typing import NoReturn
 from aiohttp import HttpVersion, HttpVersion11, web
 from multidict import CIMultiDict, CIMultiDictProxy
 
+from dynafs.core.files.conditions import Conditions, unmarked
+from dynafs.core.files.write_condition import WriteCondition
 from dynafs.errors import BodyIncomplete, NotSupported, RequestInvalid
-from dynafs.files.conditions import Conditions, unmarked
-from dynafs.files.write_condition import WriteCondition
 
 Headers = CIMultiDictProxy[str] | CIMultiDict[str]
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from aiohttp import HttpVersion11, web
 
-from dynafs.admission.delay import on_delay
+from dynafs.cluster.admission.delay import on_delay
 from dynafs.http.fast_path.ready import ReadyResponse
 
 #: Between spaces in a body.

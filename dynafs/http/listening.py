@@ -5,18 +5,18 @@ from collections.abc import Callable
 import msgspec
 from aiohttp import web
 
-from dynafs.access import Action
-from dynafs.access.policy.condition_keys import EXISTING_TAG
+from dynafs.core.access import Action
+from dynafs.core.access.policy.condition_keys import EXISTING_TAG
+from dynafs.core.files import FileName
+from dynafs.core.files.acls import PRIVATE
+from dynafs.core.files.notifications import EventFilter
+from dynafs.core.files.version import ACL_FIELD, UNSTAMPED, Version, VersionKind
 from dynafs.errors import RequestInvalid
-from dynafs.events.event import Actor, Event
-from dynafs.files import FileName
-from dynafs.files.acls import PRIVATE
-from dynafs.files.notifications import EventFilter
-from dynafs.files.version import ACL_FIELD, UNSTAMPED, Version, VersionKind
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.permit import RECHECK_S
 from dynafs.http.streams import News, StreamFormat, stream
-from dynafs.listening.listeners import Listener
+from dynafs.objects.events.event import Actor, Event
+from dynafs.objects.listening.listeners import Listener
 
 
 async def stream_events(

@@ -1,6 +1,6 @@
 """Refusals for lack of capacity, as they count against the health of this node."""
 
-from dynafs.observe.failures import BRIEF, REPEATED, count_failure
+from dynafs.local.observe.failures import BRIEF, REPEATED, count_failure
 
 #: A short burst is what a 503 is for, and clients retry.
 _LOAD = REPEATED._replace(quiet=BRIEF, duration_min=BRIEF)

@@ -3,10 +3,10 @@
 from collections.abc import Mapping
 
 from dynafs.api.headers import SESSION
-from dynafs.causality import Stamp
-from dynafs.contents.own_writes import parse_token
-from dynafs.files import FileName
-from dynafs.wire.session_token import OwnWrite, SessionToken
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName
+from dynafs.core.wire.session_token import OwnWrite, SessionToken
+from dynafs.objects.contents.own_writes import parse_token
 
 
 def sent_token(headers: Mapping[str, str]) -> SessionToken:

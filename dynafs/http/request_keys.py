@@ -5,9 +5,9 @@ import re
 import msgspec
 from aiohttp import web
 
-from dynafs.contents.outcomes import RequestKey
 from dynafs.errors import RequestInvalid
 from dynafs.http.access.callers import CALLER
+from dynafs.objects.contents.outcomes import RequestKey
 
 FIELD = "Idempotency-Key"
 KEY_LENGTH_MAX = 255

@@ -17,9 +17,9 @@ from dynafs.http.recording.record import CLIENT_LEFT, RequestRecord, Subject, is
 from dynafs.http.recording.redaction import LOGGED_SIZE_MAX, redacted
 from dynafs.http.recording.traces import traced
 from dynafs.http.request import OBJECTS
-from dynafs.observe import metrics
-from dynafs.observe.assertions import note_bug
-from dynafs.observe.events import get_logger
+from dynafs.local.observe import metrics
+from dynafs.local.observe.assertions import note_bug
+from dynafs.local.observe.events import get_logger
 from dynafs.services import Services
 
 log = get_logger()

@@ -12,11 +12,11 @@ from aiohttp import web
 from dynafs.api.files import BY_CUSTOMER_KEY, BY_MASTER_KEY, FileVersion, ListedFile, Sibling, Siblings, StoredFile
 from dynafs.api.headers import CHUNK_SIZE, CONTEXT, ENCRYPTION, METADATA_PREFIX, VERSION, VERSION_ID
 from dynafs.api.older_clients import narrowed
-from dynafs.coordinator.forwarding import Receipt
-from dynafs.files import FileName, Record, Version
-from dynafs.files.envelope import Envelope
-from dynafs.files.name import quote_path
-from dynafs.files.version import HIDDEN_FIELDS, RESPONSE_FIELDS
+from dynafs.cluster.coordinator.forwarding import Receipt
+from dynafs.core.files import FileName, Record, Version
+from dynafs.core.files.envelope import Envelope
+from dynafs.core.files.name import quote_path
+from dynafs.core.files.version import HIDDEN_FIELDS, RESPONSE_FIELDS
 
 EVENT_STREAM = "text/event-stream"
 #: Stored files are strangers' bytes: a browser must not run them with the page's rights.

@@ -13,8 +13,8 @@ from dynafs.errors import DynafsError
 from dynafs.http.errors import error_body, status_of
 from dynafs.http.request import ClientRequest
 from dynafs.http.responses import EVENT_STREAM
-from dynafs.listening.subscription import Subscription
-from dynafs.threads.sockets import reset
+from dynafs.local.threads.sockets import reset
+from dynafs.objects.listening.subscription import Subscription
 
 PING_S = 10
 #: For the last bytes of a stream that the node ends. A client that does not read them is cut off.

@@ -1,8 +1,8 @@
 """The tags of a file, in both APIs: who may see and replace them. A version id of None stands for the file itself."""
 
-from dynafs.access import Action
-from dynafs.files import FileName, Version
-from dynafs.files.history.changes import SetTags
+from dynafs.core.access import Action
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.history.changes import SetTags
 from dynafs.http.access.conditions import tag_facts
 from dynafs.http.access.permissions import Access
 

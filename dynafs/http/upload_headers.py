@@ -6,12 +6,12 @@ import re
 from collections.abc import Iterable, Mapping
 
 from dynafs.api.headers import METADATA_PREFIX
-from dynafs.contents.digests import ExpectedDigest
+from dynafs.core.files.content_encoding import without_framing
+from dynafs.core.files.content_type import guess_content_type
+from dynafs.core.files.version import HEADER_FIELDS
 from dynafs.errors import NotSupported, RequestInvalid
-from dynafs.files.content_encoding import without_framing
-from dynafs.files.content_type import guess_content_type
-from dynafs.files.version import HEADER_FIELDS
 from dynafs.http.fields import TOKEN, Headers, items_of, joined
+from dynafs.objects.contents.digests import ExpectedDigest
 
 #: Of the names and values of metadata and header fields, all together.
 METADATA_SIZE_BYTES_MAX = 4096

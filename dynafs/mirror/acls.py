@@ -1,6 +1,6 @@
 """Carries the ACLs of files to a target that follows them. `settings.exposure` decides whether that is safe."""
 
-from dynafs.files.acls import PRIVATE, PUBLIC_READ, Acl
+from dynafs.core.files.acls import PRIVATE, PUBLIC_READ, Acl
 from dynafs.mirror.context import Context
 from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.file_acls import read_acl

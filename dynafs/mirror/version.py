@@ -6,7 +6,7 @@ ledger, from which each later pass reports it again.
 
 from msgspec import UNSET, UnsetType
 
-from dynafs.files.acls import PUBLIC_READ, Acl
+from dynafs.core.files.acls import PUBLIC_READ, Acl
 from dynafs.mirror.acls import HAD_PUBLIC_FILES, KEPT_PRIVATE, next_acl, wanted_acl
 from dynafs.mirror.context import Context
 from dynafs.mirror.ledger import Origin, identity_of

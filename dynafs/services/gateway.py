@@ -1,13 +1,13 @@
 """The services that all APIs call."""
 
 from dynafs.admin.provisioning.catalog import Catalog
-from dynafs.catalog.point_in_time import PastReader
 from dynafs.config import Settings
-from dynafs.contents.own_writes import OwnWriteReader
-from dynafs.gateway import Authorizer, FileGateway, MultipartGateway
-from dynafs.gateway.deletion import DeletionGateway
-from dynafs.gateway.history import HistoryGateway
-from dynafs.gateway.planner import Planner
+from dynafs.objects.catalog.point_in_time import PastReader
+from dynafs.objects.contents.own_writes import OwnWriteReader
+from dynafs.objects.gateway import Authorizer, FileGateway, MultipartGateway
+from dynafs.objects.gateway.deletion import DeletionGateway
+from dynafs.objects.gateway.history import HistoryGateway
+from dynafs.objects.gateway.planner import Planner
 from dynafs.services.ground import Ground
 from dynafs.services.requests import RequestServices
 

@@ -5,43 +5,43 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
 from dynafs.admin.space.directories import Directories
-from dynafs.auditing.logs import AuditLogs
 from dynafs.background.repair.rescue import RescueGuard
 from dynafs.background.scrub.former_positions import former_entries
 from dynafs.background.scrub.record_walk import last_walk_ms
-from dynafs.causality import Stamp
+from dynafs.cluster.jobs.budget import Budget
+from dynafs.cluster.jobs.cluster_throttle import ClusterThrottle
+from dynafs.cluster.jobs.job import JobRegistry
+from dynafs.cluster.jobs.logbook import Logbook
+from dynafs.cluster.jobs.loop_wait import LoopWait
+from dynafs.cluster.jobs.throttle import Throttle
+from dynafs.cluster.jobs.window import Window
+from dynafs.cluster.membership import Calls, DiskHistory, Gossip, Liveness, RingConsensus, RingRegister, SelfStatus
+from dynafs.cluster.membership.clock_ceiling import stored_ceiling
+from dynafs.cluster.membership.clock_jumps import ClockJumps
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.last_run import LastRun, last_shown_ms
+from dynafs.cluster.membership.lost_writes import LostWrites
+from dynafs.cluster.membership.peer_clocks import PeerClocks
+from dynafs.cluster.membership.peer_keys import PeerKeys
+from dynafs.cluster.membership.rollback_watch import RollbackWatch
+from dynafs.cluster.replica.chunks import ChunkService
+from dynafs.cluster.replica.disk_gate import DiskGate
+from dynafs.cluster.replica.fence import Fence
+from dynafs.cluster.replica.hints import HintBook
+from dynafs.cluster.replica.stamps import StampSource
 from dynafs.config import Settings
 from dynafs.config.time_limits import TimeLimits
-from dynafs.jobs.budget import Budget
-from dynafs.jobs.cluster_throttle import ClusterThrottle
-from dynafs.jobs.job import JobRegistry
-from dynafs.jobs.logbook import Logbook
-from dynafs.jobs.loop_wait import LoopWait
-from dynafs.jobs.throttle import Throttle
-from dynafs.jobs.window import Window
-from dynafs.membership import Calls, DiskHistory, Gossip, Liveness, RingConsensus, RingRegister, SelfStatus
-from dynafs.membership.clock_ceiling import stored_ceiling
-from dynafs.membership.clock_jumps import ClockJumps
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.last_run import LastRun, last_shown_ms
-from dynafs.membership.lost_writes import LostWrites
-from dynafs.membership.peer_clocks import PeerClocks
-from dynafs.membership.peer_keys import PeerKeys
-from dynafs.membership.rollback_watch import RollbackWatch
-from dynafs.observe.failures import Failures
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.peers.waking import UNWATCHED, Waking
-from dynafs.ports import Clock, Peers, Store
-from dynafs.ports.loss_file import LossFile
-from dynafs.ports.webhooks import Webhooks
-from dynafs.replica.chunks import ChunkService
-from dynafs.replica.disk_gate import DiskGate
-from dynafs.replica.fence import Fence
-from dynafs.replica.hints import HintBook
-from dynafs.replica.stamps import StampSource
-from dynafs.ring import Ring
-from dynafs.storage.loss_file import PosixLossFile
-from dynafs.storage.remains import Remains
+from dynafs.core.causality import Stamp
+from dynafs.core.ring import Ring
+from dynafs.local.observe.failures import Failures
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.peers.waking import UNWATCHED, Waking
+from dynafs.local.ports import Clock, Peers, Store
+from dynafs.local.ports.loss_file import LossFile
+from dynafs.local.ports.webhooks import Webhooks
+from dynafs.local.storage.loss_file import PosixLossFile
+from dynafs.local.storage.remains import Remains
+from dynafs.objects.auditing.logs import AuditLogs
 
 
 class Ground(NamedTuple):

@@ -2,7 +2,6 @@
 
 from functools import partial
 
-from dynafs.auditing.own_deletes import EXPIRY_KEY, LIFECYCLE_KEY, OwnDeletes
 from dynafs.background.anti_entropy.job import AntiEntropy
 from dynafs.background.anti_entropy.tree_comparison import TreeReader
 from dynafs.background.anti_entropy.tree_rebuild import TreeRebuild
@@ -36,17 +35,18 @@ from dynafs.background.scrub.histories import HistoryRepair
 from dynafs.background.scrub.job import Scrubber
 from dynafs.background.scrub.record_walk import RecordWalk
 from dynafs.background.scrub.shortlist import Shortlist
+from dynafs.cluster.membership.founding import Founding
+from dynafs.cluster.replica.batches import BatchService
+from dynafs.cluster.replica.forked_heads import ForkedHeads
+from dynafs.cluster.replica.fragments import FragmentService
+from dynafs.cluster.replica.manifests import ManifestService
+from dynafs.cluster.replica.record_merge import Origin
+from dynafs.cluster.replica.records import RecordService
+from dynafs.cluster.replica.references import ReferenceService
+from dynafs.cluster.replica.rows import RowService
+from dynafs.cluster.replica.trees import TreeService
 from dynafs.config import Settings
-from dynafs.membership.founding import Founding
-from dynafs.replica.batches import BatchService
-from dynafs.replica.forked_heads import ForkedHeads
-from dynafs.replica.fragments import FragmentService
-from dynafs.replica.manifests import ManifestService
-from dynafs.replica.record_merge import Origin
-from dynafs.replica.records import RecordService
-from dynafs.replica.references import ReferenceService
-from dynafs.replica.rows import RowService
-from dynafs.replica.trees import TreeService
+from dynafs.objects.auditing.own_deletes import EXPIRY_KEY, LIFECYCLE_KEY, OwnDeletes
 from dynafs.services.gateway import GatewayServices
 from dynafs.services.ground import Ground
 

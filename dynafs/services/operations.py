@@ -42,25 +42,25 @@ from dynafs.admin.targets.target_sealing import TargetSealing
 from dynafs.admin.tracing.collectors import TraceCollectors
 from dynafs.admin.tracing.traces import Traces
 from dynafs.api.operating.status import ClusterStatus, Problem
-from dynafs.auditing.scan import LogScanner
-from dynafs.auditing.search import AuditSearch
 from dynafs.background.reclaim.confirmation import Confirmation
 from dynafs.background.reclaim.control import ReclaimControl
 from dynafs.background.reclaim.reclaimer import Reclaimer
 from dynafs.background.reclaim.watch import BacklogWatch
+from dynafs.cluster.membership.peer_watch import PeerWatch
 from dynafs.config import Settings
+from dynafs.core.wire import features
 from dynafs.errors import QuorumError
-from dynafs.listening.listeners import Listeners
-from dynafs.listening.mailboxes import Mailboxes
-from dynafs.membership.peer_watch import PeerWatch
-from dynafs.observe import metrics
-from dynafs.observe.activity import ActivityLog
-from dynafs.observe.failures import sendable
-from dynafs.observe.recent_entries import RecentEntries
-from dynafs.observe.request_tap import RequestTap
+from dynafs.local.observe import metrics
+from dynafs.local.observe.activity import ActivityLog
+from dynafs.local.observe.failures import sendable
+from dynafs.local.observe.recent_entries import RecentEntries
+from dynafs.local.observe.request_tap import RequestTap
+from dynafs.objects.auditing.scan import LogScanner
+from dynafs.objects.auditing.search import AuditSearch
+from dynafs.objects.listening.listeners import Listeners
+from dynafs.objects.listening.mailboxes import Mailboxes
 from dynafs.services.ground import Ground
 from dynafs.services.placement import PlacementServices
-from dynafs.wire import features
 
 
 class OperationServices(PlacementServices):

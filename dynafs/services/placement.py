@@ -21,12 +21,12 @@ from dynafs.background.rebalance.policy_survey import PolicySurvey
 from dynafs.background.rebalance.promise_settlement import PromiseSettlement
 from dynafs.background.rebalance.rebalancer import Rebalancer
 from dynafs.background.rejoin.returning import Return
+from dynafs.cluster.membership.secret_change import SecretChange
 from dynafs.config import Settings
-from dynafs.membership.secret_change import SecretChange
-from dynafs.ring.transition import RingState, Step
+from dynafs.core.ring.transition import RingState, Step
+from dynafs.core.wire.messages.ring import CodingStatus
 from dynafs.services.ground import Ground
 from dynafs.services.healing import HealingServices
-from dynafs.wire.messages.ring import CodingStatus
 
 
 class PlacementServices(HealingServices):

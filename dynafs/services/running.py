@@ -2,9 +2,9 @@
 
 from collections.abc import Collection
 
+from dynafs.core.wire import features
 from dynafs.errors import StoreFull
 from dynafs.services.operations import OperationServices
-from dynafs.wire import features
 
 
 class Services(OperationServices):

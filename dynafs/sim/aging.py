@@ -2,8 +2,8 @@
 
 import asyncio
 
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.errors import DynafsError
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.services import Services
 from dynafs.sim.checks.history import History
 from dynafs.sim.checks.linearizability import Operation

@@ -5,12 +5,12 @@ from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 
-from dynafs.causality import Stamp
-from dynafs.coordinator.forwarding import Receipt
+from dynafs.cluster.coordinator.forwarding import Receipt
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName, Version, VersionKind
 from dynafs.errors import DynafsError, NotFound, RequestInvalid
-from dynafs.files import FileName, Version, VersionKind
-from dynafs.gateway import Attributes, BodyInfo, CopySource, Write
-from dynafs.multipart.upload_records import UploadSession
+from dynafs.objects.gateway import Attributes, BodyInfo, CopySource, Write
+from dynafs.objects.multipart.upload_records import UploadSession
 from dynafs.services import Services
 from dynafs.sim.checks.history import History
 from dynafs.sim.client import CLIENT_DELAY_S, SimClient, Target, pieces_of

@@ -7,8 +7,10 @@ from itertools import cycle
 from typing import NamedTuple, TypeVar
 
 from dynafs.api.headers import CONTEXT
-from dynafs.contents.outcomes import RequestKey
-from dynafs.coordinator.forwarding import Receipt
+from dynafs.cluster.coordinator.forwarding import Receipt
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.write_condition import IF_ABSENT, WriteCondition
+from dynafs.core.wire.context_token import SHOWN_SIZE_BYTES_MAX
 from dynafs.errors import (
     BucketClosing,
     ChunkUnavailable,
@@ -28,16 +30,14 @@ from dynafs.errors import (
     VersionIsMarker,
     WriteQuorumLost,
 )
-from dynafs.files import FileName, Version
-from dynafs.files.write_condition import IF_ABSENT, WriteCondition
-from dynafs.gateway import BodyInfo, QuorumOverride, Write
 from dynafs.http.routing.parameters import context_of
+from dynafs.objects.contents.outcomes import RequestKey
+from dynafs.objects.gateway import BodyInfo, QuorumOverride, Write
 from dynafs.services import Services
 from dynafs.sim.checks.history import History, LooseWrite, SeenListing
 from dynafs.sim.checks.linearizability import Operation
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
-from dynafs.wire.context_token import SHOWN_SIZE_BYTES_MAX
 
 T = TypeVar("T")
 

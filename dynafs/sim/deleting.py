@@ -4,12 +4,12 @@ import asyncio
 from collections.abc import Sequence
 from functools import partial
 
-from dynafs.coordinator.forwarding import Receipt
+from dynafs.cluster.coordinator.forwarding import Receipt
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.history.changes import Purge
 from dynafs.errors import DynafsError
-from dynafs.files import FileName, Version
-from dynafs.files.history.changes import Purge
-from dynafs.gateway import Write
-from dynafs.gateway.deletion import Removal
+from dynafs.objects.gateway import Write
+from dynafs.objects.gateway.deletion import Removal
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.plan import Step
 

@@ -6,14 +6,14 @@ from typing import Any
 
 import msgspec
 
+from dynafs.core.wire.messages.message import Message
+from dynafs.core.wire.messages.records import StoreRecord, StoreWrites
 from dynafs.errors import PeerUnreachable
-from dynafs.ports.progress import PEER_POSITION_FACT, Doubt, Position
+from dynafs.local.ports.progress import PEER_POSITION_FACT, Doubt, Position
+from dynafs.local.storage.progress import has_reached
 from dynafs.sim.environment.medium import Platter
 from dynafs.sim.environment.world import World
 from dynafs.sim.plan import Fault
-from dynafs.storage.progress import has_reached
-from dynafs.wire.messages.message import Message
-from dynafs.wire.messages.records import StoreRecord, StoreWrites
 
 
 class FaultInjector:

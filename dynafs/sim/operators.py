@@ -3,12 +3,12 @@
 import asyncio
 import random
 
+from dynafs.core.ring.change import CODE_OFF, Change
+from dynafs.core.ring.fragments import CODE
+from dynafs.core.ring.holders import check_code
+from dynafs.core.ring.plan import make_plan
+from dynafs.core.ring.transition import RingState
 from dynafs.errors import DynafsError
-from dynafs.ring.change import CODE_OFF, Change
-from dynafs.ring.fragments import CODE
-from dynafs.ring.holders import check_code
-from dynafs.ring.plan import make_plan
-from dynafs.ring.transition import RingState
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken, SimulationStuck
 from dynafs.sim.plan import RingChange

@@ -8,8 +8,8 @@ from typing import Literal
 
 import msgspec
 
+from dynafs.core.quorum import QuorumPolicy
 from dynafs.errors import PolicyRefused
-from dynafs.quorum import QuorumPolicy
 from dynafs.sim.environment.options import WorldOptions, draw_options
 
 StepKind = Literal[

@@ -5,8 +5,8 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 
 from dynafs.api.operating.reclaim import Reclaim
+from dynafs.core.files import Version
 from dynafs.errors import ChunkMissing, ChunkUnavailable, DynafsError
-from dynafs.files import Version
 from dynafs.services import Services
 from dynafs.sim.checks.history import History
 from dynafs.sim.client import SimClient, Target

@@ -7,12 +7,12 @@ from functools import partial
 from itertools import count
 
 from dynafs.background.expiry.pauses import START_HOLD_S
-from dynafs.causality import Stamp
+from dynafs.cluster.coordinator.backdated_delete import BACKDATED_MS_MAX
 from dynafs.config.sections import DAY_S
-from dynafs.coordinator.backdated_delete import BACKDATED_MS_MAX
+from dynafs.core.causality import Stamp
+from dynafs.core.files import BucketPolicy
+from dynafs.core.files.name import EVENTS_BUCKET
 from dynafs.errors import DynafsError
-from dynafs.files import BucketPolicy
-from dynafs.files.name import EVENTS_BUCKET
 from dynafs.sim.absences.limits import EnoughStayIn
 from dynafs.sim.aging import apply_rules, store_old_files
 from dynafs.sim.assembling import copy, put_in_parts

@@ -13,10 +13,10 @@ from functools import partial
 from msgspec.structs import replace
 
 from dynafs.config.sections import DAY_S
-from dynafs.files import FileName
-from dynafs.files.history.locks import NO_LOCK, Lock, Retention, RetentionMode
-from dynafs.files.versioning import DefaultRetention
-from dynafs.gateway import Write
+from dynafs.core.files import FileName
+from dynafs.core.files.history.locks import NO_LOCK, Lock, Retention, RetentionMode
+from dynafs.core.files.versioning import DefaultRetention
+from dynafs.objects.gateway import Write
 from dynafs.services import Services
 from dynafs.sim.checks.history import History
 from dynafs.sim.checks.locks_hold import FAILURES, LocksHold

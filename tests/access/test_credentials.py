@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.access import Credential, SignedUrlClaims, read_credential, sign_url
-from dynafs.access.sealed_secret import SecretSealer
+from dynafs.core.access import Credential, SignedUrlClaims, read_credential, sign_url
+from dynafs.core.access.sealed_secret import SecretSealer
 from dynafs.errors import RequestInvalid
 
 pytestmark = pytest.mark.everyday

@@ -2,8 +2,8 @@
 
 import pytest
 
-from dynafs.access import AccessKey, Right
-from dynafs.access.stored_key import decode_key, encode_key
+from dynafs.core.access import AccessKey, Right
+from dynafs.core.access.stored_key import decode_key, encode_key
 from dynafs.errors import RequestInvalid
 
 pytestmark = pytest.mark.everyday

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.access import AccessKey, Right, check_key_id, check_secret
-from dynafs.access.rights import ALLOWED_BY
+from dynafs.core.access import AccessKey, Right, check_key_id, check_secret
+from dynafs.core.access.rights import ALLOWED_BY
 from dynafs.errors import RequestInvalid
 
 pytestmark = pytest.mark.everyday

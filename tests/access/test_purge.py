@@ -6,9 +6,9 @@ import sys
 
 import pytest
 
-from dynafs.access import AccessKey, Action
-from dynafs.access.rights import given_by, names_of
-from dynafs.access.stored_key import decode_key, encode_key
+from dynafs.core.access import AccessKey, Action
+from dynafs.core.access.rights import given_by, names_of
+from dynafs.core.access.stored_key import decode_key, encode_key
 from tests.s3.conftest import S3Client
 from tests.support.lost_nodes import request, run
 from tests.support.ports import free_port

@@ -2,9 +2,9 @@
 
 import pytest
 
-from dynafs.access import AccessKey
-from dynafs.access.session import DURATION_S_MAX
-from dynafs.access.web_identity import REVOKED_MAX, is_revoked, with_revoked
+from dynafs.core.access import AccessKey
+from dynafs.core.access.session import DURATION_S_MAX
+from dynafs.core.access.web_identity import REVOKED_MAX, is_revoked, with_revoked
 from dynafs.errors import RequestInvalid
 
 pytestmark = pytest.mark.everyday

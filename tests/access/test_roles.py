@@ -6,10 +6,10 @@ from itertools import product
 import msgspec
 import pytest
 
-from dynafs.access import AccessKey
-from dynafs.access.provider import Provider, Trust
-from dynafs.access.session import Terms
-from dynafs.access.web_identity import with_revoked
+from dynafs.core.access import AccessKey
+from dynafs.core.access.provider import Provider, Trust
+from dynafs.core.access.session import Terms
+from dynafs.core.access.web_identity import with_revoked
 from dynafs.errors import SessionRefused, Unauthorized
 from dynafs.http.access.callers import Callers
 from tests.support.versioned_world import run_with_bucket

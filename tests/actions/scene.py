@@ -8,7 +8,7 @@ from contextlib import suppress
 from aiohttp import ClientError, web
 from yarl import URL
 
-from dynafs.access.provider import PROVIDER_PREFIX
+from dynafs.core.access.provider import PROVIDER_PREFIX
 from dynafs.errors import NotFound
 from tests.cli.in_process import dynafs
 

@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.admission.budget import LONG_QUEUE_COUNT, LONG_QUEUE_INTERVAL_S, ByteBudget
-from dynafs.admission.reservation import HOLD_S_MAX, LAG_S_MAX, Reservation
-from dynafs.admission.sharing import Demand, is_safe
+from dynafs.cluster.admission.budget import LONG_QUEUE_COUNT, LONG_QUEUE_INTERVAL_S, ByteBudget
+from dynafs.cluster.admission.reservation import HOLD_S_MAX, LAG_S_MAX, Reservation
+from dynafs.cluster.admission.sharing import Demand, is_safe
 from dynafs.errors import Overloaded
 from dynafs.sim.environment.loop import run_virtually
 

@@ -5,7 +5,7 @@ import tracemalloc
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.admission.chunk_buffer import PIECE_SIZE_BYTES_MIN, ChunkBuffer
+from dynafs.cluster.admission.chunk_buffer import PIECE_SIZE_BYTES_MIN, ChunkBuffer
 
 SIZES = st.sampled_from([1, 7, PIECE_SIZE_BYTES_MIN - 1, PIECE_SIZE_BYTES_MIN, 3 * PIECE_SIZE_BYTES_MIN])
 

@@ -11,12 +11,12 @@ from random import Random
 
 import pytest
 
-from dynafs.admission.scheduler import Scheduler
-from dynafs.admission.thread_share import PAUSE_FACTOR, PAUSE_S_MAX, ThreadShare
-from dynafs.admission.tickets import Metered, Ticket, charged, next_turn, used_s
-from dynafs.catalog.listing_slots import ListingSlots
+from dynafs.cluster.admission.scheduler import Scheduler
+from dynafs.cluster.admission.thread_share import PAUSE_FACTOR, PAUSE_S_MAX, ThreadShare
+from dynafs.cluster.admission.tickets import Metered, Ticket, charged, next_turn, used_s
 from dynafs.errors import Overloaded
-from dynafs.observe.supervision import name_of
+from dynafs.local.observe.supervision import name_of
+from dynafs.objects.catalog.listing_slots import ListingSlots
 from tests.support.waiting import WAIT_S_MAX
 
 pytestmark = pytest.mark.everyday

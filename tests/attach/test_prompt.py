@@ -44,7 +44,7 @@ async def test_what_is_typed_runs_in_the_node(cluster) -> None:
             "for i in range(2):",
             "    print('line', i)",
             "",
-            "from dynafs.wire.messages.ring import ReadRing",
+            "from dynafs.core.wire.messages.ring import ReadRing",
             "(await ask('n2', ReadRing())).message.version",
             "await asyncio.sleep(0)",
         ],

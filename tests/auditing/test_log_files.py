@@ -6,9 +6,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dynafs.auditing import log_files, scan
 from dynafs.client import DynafsClient
-from dynafs.observe import audit_file
+from dynafs.local.observe import audit_file
+from dynafs.objects.auditing import log_files, scan
 
 START = datetime(2024, 5, 1, tzinfo=UTC)
 

@@ -11,8 +11,8 @@ from aiohttp import FormData
 from dynafs.api.uploads import NewUpload
 from dynafs.client import DynafsClient
 from dynafs.config.time_limits import TimeLimits
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.errors import DynafsError, ServerRefused
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.node import Node
 from tests.cli.in_process import dynafs
 from tests.membership.test_introduction import newcomer

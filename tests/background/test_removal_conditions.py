@@ -6,13 +6,13 @@ import msgspec
 import pytest
 
 from dynafs.background.garbage_collection.grace import Clearance
-from dynafs.causality import Stamp
-from dynafs.causality.stamp import hybrid_time
-from dynafs.ports.rows import Hint, Reference
-from dynafs.ring import file_hash
-from dynafs.wire.messages.records import PrepareRecord
-from dynafs.wire.records import record_digest
-from dynafs.wire.segments import chunk_id_of
+from dynafs.core.causality import Stamp
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.messages.records import PrepareRecord
+from dynafs.core.wire.records import record_digest
+from dynafs.core.wire.segments import chunk_id_of
+from dynafs.local.ports.rows import Hint, Reference
 from tests.support.versioned_world import name_of, run_with_bucket
 
 pytestmark = pytest.mark.everyday

@@ -5,10 +5,10 @@ import asyncio
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.access import AccessKey
-from dynafs.catalog import access_keys, expiring_cache
-from dynafs.catalog.access_keys import LIFETIME_S
+from dynafs.core.access import AccessKey
 from dynafs.errors import NotFound
+from dynafs.objects.catalog import access_keys, expiring_cache
+from dynafs.objects.catalog.access_keys import LIFETIME_S
 
 SECRET = "a secret of a client"
 

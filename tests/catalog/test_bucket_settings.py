@@ -5,9 +5,9 @@ import asyncio
 import msgspec
 import pytest
 
-from dynafs.catalog.bucket_settings import LIFETIME_S
+from dynafs.core.files.bucket_fields import KNOWN_SINCE
 from dynafs.errors import NotFound, RequestInvalid
-from dynafs.files.bucket_fields import KNOWN_SINCE
+from dynafs.objects.catalog.bucket_settings import LIFETIME_S
 
 
 async def test_changes_at_the_same_time_keep_each_other(cluster, monkeypatch: pytest.MonkeyPatch) -> None:

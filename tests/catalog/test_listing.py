@@ -7,11 +7,11 @@ import random
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.causality import Stamp
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName, Record, Version, VersionKind
+from dynafs.core.wire.messages.records import StoreRecord
+from dynafs.core.wire.records import encode_record
 from dynafs.errors import PeerRefused
-from dynafs.files import FileName, Record, Version, VersionKind
-from dynafs.wire.messages.records import StoreRecord
-from dynafs.wire.records import encode_record
 from tests.support.local_cluster import REQUEST_S, shares_cluster
 
 ALPHABET = ["a", "b", "/", "é", "\U0010ffff"]

@@ -6,18 +6,18 @@ from dataclasses import dataclass
 from hypothesis import HealthCheck, Phase, example, given, settings
 from hypothesis import strategies as st
 
-from dynafs.catalog.listing import Listing
-from dynafs.causality import Stamp
-from dynafs.files import FileName, Record, Version, VersionKind
-from dynafs.files.name import common_prefix
-from dynafs.quorum import QuorumPolicy
-from dynafs.ring import file_hash
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName, Record, Version, VersionKind
+from dynafs.core.files.name import common_prefix
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.records import encode_record
+from dynafs.objects.catalog.listing import Listing
 from dynafs.sim.environment.caps import capped
 from dynafs.sim.environment.loop import run_virtually
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.trace import Trace
 from dynafs.sim.environment.world import World
-from dynafs.wire.records import encode_record
 
 PATHS = [*(f"a/{i:02}" for i in range(12)), "a", "b/1", "b/2", "b/c/1", "é", "z"]
 

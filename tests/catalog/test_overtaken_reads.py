@@ -7,8 +7,8 @@ from unittest.mock import patch
 
 import pytest
 
-from dynafs.access import AccessKey
-from dynafs.catalog import access_keys, bucket_settings
+from dynafs.core.access import AccessKey
+from dynafs.objects.catalog import access_keys, bucket_settings
 
 SECRET = "a secret of a client"
 

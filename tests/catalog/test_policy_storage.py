@@ -5,12 +5,12 @@ import shutil
 
 import pytest
 
-from dynafs.access import AccessKey, Action
-from dynafs.access.key import ROOT_KEY
-from dynafs.catalog import access_keys, policies
+from dynafs.core.access import AccessKey, Action
+from dynafs.core.access.key import ROOT_KEY
+from dynafs.core.files import BucketPolicy
+from dynafs.core.files.write_condition import WriteCondition
 from dynafs.errors import DynafsError, Forbidden, NotSafe, PreconditionFailed, ReadQuorumLost
-from dynafs.files import BucketPolicy
-from dynafs.files.write_condition import WriteCondition
+from dynafs.objects.catalog import access_keys, policies
 from tests.catalog.test_versioning_switch import formats, services_of
 from tests.membership.test_introduction import newcomer
 from tests.support.lost_nodes import request

@@ -2,10 +2,10 @@
 
 import pytest
 
-from dynafs.access import AccessKey, Action
-from dynafs.catalog import access_keys, policies, quotas
+from dynafs.core.access import AccessKey, Action
+from dynafs.core.files.quota import Quota
 from dynafs.errors import ReadQuorumLost
-from dynafs.files.quota import Quota
+from dynafs.objects.catalog import access_keys, policies, quotas
 from tests.support.lost_nodes import request
 from tests.support.policy_documents import document, key_document, statement
 

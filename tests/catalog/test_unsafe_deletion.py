@@ -5,10 +5,10 @@ from functools import partial
 
 import pytest
 
+from dynafs.core.files.policy import BucketPolicy
+from dynafs.core.wire.messages.operations import CloseBucket
 from dynafs.errors import NotSafe
-from dynafs.files.policy import BucketPolicy
 from dynafs.sim.scenarios.absence_stage import OUT_AFTER_S, gone_out
-from dynafs.wire.messages.operations import CloseBucket
 from tests.support.overtaking import overtake, overtake_reply
 from tests.support.versioned_world import BUCKET, run_with_bucket, with_bucket
 from tests.support.world_steps import renew_ring, stage_of

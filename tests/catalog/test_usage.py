@@ -6,9 +6,9 @@ import random
 import pytest
 from aiohttp import ClientSession
 
+from dynafs.core.wire.messages.listings import CountFiles
 from dynafs.errors import ReadQuorumLost, RequestInvalid
-from dynafs.ports import Usage
-from dynafs.wire.messages.listings import CountFiles
+from dynafs.local.ports import Usage
 from tests.support.local_cluster import LocalCluster
 
 

@@ -6,13 +6,20 @@ import shutil
 
 import pytest
 
-from dynafs.coordinator.commit import UNSTAMPED
+from dynafs.cluster.coordinator.commit import UNSTAMPED
+from dynafs.core.files import BucketPolicy, FileName, Version, VersionKind
+from dynafs.core.files.history.changes import Purge
+from dynafs.core.files.versioning import (
+    UNVERSIONED,
+    VERSIONING,
+    DefaultRetention,
+    RetentionMode,
+    Versioning,
+    VersioningMode,
+)
+from dynafs.core.quorum import QuorumPolicy
 from dynafs.errors import BucketExists, BucketStateInvalid, NotSafe, WriteQuorumLost
-from dynafs.files import BucketPolicy, FileName, Version, VersionKind
-from dynafs.files.history.changes import Purge
-from dynafs.files.versioning import UNVERSIONED, VERSIONING, DefaultRetention, RetentionMode, Versioning, VersioningMode
-from dynafs.quorum import QuorumPolicy
-from dynafs.storage.directory import read_identity
+from dynafs.local.storage.directory import read_identity
 from tests.background.rebalance.test_more_copies import commit, stage_joins
 from tests.support.local_cluster import REQUEST_S
 from tests.support.lost_nodes import change_ring, request

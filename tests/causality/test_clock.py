@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.causality import HybridClock
-from dynafs.causality.clock import check_skew
-from dynafs.causality.stamp import hybrid_time
+from dynafs.core.causality import HybridClock
+from dynafs.core.causality.clock import check_skew
+from dynafs.core.causality.stamp import hybrid_time
 from dynafs.errors import ClockSkewed
 
 pytestmark = pytest.mark.everyday

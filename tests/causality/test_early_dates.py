@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from dynafs.causality.early_dates import RANGES_MAX, EarlyDates, counted_ms, union
+from dynafs.core.causality.early_dates import RANGES_MAX, EarlyDates, counted_ms, union
 
 pytestmark = pytest.mark.everyday
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from dynafs.causality import Stamp
-from dynafs.causality.lineage import Effect, Lineage, lineage_above
+from dynafs.core.causality import Stamp
+from dynafs.core.causality.lineage import Effect, Lineage, lineage_above
 
 pytestmark = pytest.mark.everyday
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.causality import Stamp, VersionSet
+from dynafs.core.causality import Stamp, VersionSet
 
 pytestmark = pytest.mark.everyday
 

@@ -13,7 +13,7 @@ from dynafs.api.operating.ring_changes import SetCopies
 from dynafs.api.spec import BucketSpec, KeySpec, Spec
 from dynafs.client import DynafsClient
 from dynafs.errors import NotFound, ServerRefused
-from dynafs.gateway.authorization import ROOT_KEY
+from dynafs.objects.gateway.authorization import ROOT_KEY
 from tests.cli.in_process import dynafs
 from tests.s3.conftest import S3Client
 from tests.support.local_cluster import LocalCluster

@@ -11,7 +11,7 @@ import pytest
 
 from dynafs.cli.history.undo import undo_times
 from dynafs.client import DynafsClient
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from tests.cli.in_process import dynafs
 from tests.cli.test_terminal import read_all
 from tests.support.commands import FORK_SERVER

@@ -5,7 +5,7 @@ import pytest
 from dynafs.cli.nodes import memory
 from dynafs.cli.nodes.launch import Launch
 from dynafs.config import cgroups
-from dynafs.observe.service_manager import SUPERVISED_VARIABLE
+from dynafs.local.observe.service_manager import SUPERVISED_VARIABLE
 
 pytestmark = pytest.mark.everyday
 

@@ -9,8 +9,8 @@ from dynafs.api.buckets import NewBucket
 from dynafs.cli.files import directions
 from dynafs.cli.history.purge import Purge
 from dynafs.client import DynafsClient, part_upload
+from dynafs.core.files.versioning import VersioningMode
 from dynafs.errors import ServerRefused
-from dynafs.files.versioning import VersioningMode
 from tests.cli.in_process import dynafs
 from tests.cli.test_folders import _own_home, files_in, make_folder
 

@@ -24,8 +24,8 @@ from dynafs.config import (
 from dynafs.config.checks import ranged_numbers
 from dynafs.config.loading import parse_settings
 from dynafs.errors import ConfigError, StoreRefused
+from dynafs.local.storage.directory import DataDirectory
 from dynafs.runtime import named
-from dynafs.storage.directory import DataDirectory
 
 pytestmark = pytest.mark.everyday
 

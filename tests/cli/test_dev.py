@@ -18,7 +18,7 @@ import dynafs
 from dynafs.cli.nodes.dev import _opened_by, _wait_ready
 from dynafs.cli.nodes.dev_settings import PEER_PORT_OFFSET, S3_PORT_OFFSET, SITE_PORT_OFFSET, prepare
 from dynafs.cli.nodes.interpreter import own_command, own_environment
-from dynafs.storage.directory import DataDirectory
+from dynafs.local.storage.directory import DataDirectory
 from tests.support.ports import free_port
 
 START_S = 60

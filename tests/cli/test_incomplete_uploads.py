@@ -6,9 +6,9 @@ import pytest
 
 from dynafs.api.uploads import NewUpload
 from dynafs.client import DynafsClient
+from dynafs.core.files import FileName
 from dynafs.errors import ServerRefused
-from dynafs.files import FileName
-from dynafs.gateway import BodyInfo, Write
+from dynafs.objects.gateway import BodyInfo, Write
 from dynafs.system import SystemClock
 from tests.cli.in_process import dynafs
 from tests.cli.test_apply import SECRET, TOKEN, store, workplace

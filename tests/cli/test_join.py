@@ -9,8 +9,8 @@ import pytest
 from dynafs.cli.nodes.launch import Launch
 from dynafs.client import DynafsClient
 from dynafs.config import split_address
+from dynafs.core.wire.join import JoinToken
 from dynafs.node import Node
-from dynafs.wire.join import JoinToken
 from tests.cli.in_process import dynafs
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.managed_node import port_variables, serving

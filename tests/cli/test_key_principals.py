@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from dynafs.access import AccessKey
+from dynafs.core.access import AccessKey
 from dynafs.errors import PolicyInvalid, ServerRefused
 from tests.cli.in_process import dynafs
 from tests.cli.test_rights import SECRET, operator, store, workplace

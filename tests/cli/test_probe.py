@@ -13,7 +13,7 @@ from aiohttp import web
 
 from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.client import DynafsClient
-from dynafs.files.notifications import NotificationRule
+from dynafs.core.files.notifications import NotificationRule
 from tests.cli.in_process import dynafs
 from tests.s3.conftest import TOKEN, S3Client
 from tests.support.commands import start_command

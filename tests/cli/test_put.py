@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from dynafs.client import DynafsClient
+from dynafs.core.files.content_type import guess_content_type
 from dynafs.errors import Overloaded, SourceChanged
-from dynafs.files.content_type import guess_content_type
-from dynafs.gateway.multipart import MultipartGateway
+from dynafs.objects.gateway.multipart import MultipartGateway
 from tests.cli.test_commands import dynafs
 from tests.support.local_cluster import shares_cluster
 from tests.support.waiting import until

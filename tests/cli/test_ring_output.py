@@ -19,11 +19,11 @@ from dynafs.api.operating.ring import (
 )
 from dynafs.cli.main import app
 from dynafs.client import DynafsClient
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.placement import place
+from dynafs.core.ring.plan import make_plan
+from dynafs.core.ring.ring import Member
 from dynafs.errors import ChangeRefused
-from dynafs.ring.change import Change
-from dynafs.ring.placement import place
-from dynafs.ring.plan import make_plan
-from dynafs.ring.ring import Member
 
 pytestmark = pytest.mark.everyday
 

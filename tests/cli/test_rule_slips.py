@@ -7,7 +7,7 @@ from datetime import date
 import pytest
 
 from dynafs.client import DynafsClient
-from dynafs.files.lifecycle import DAY_MS, Lifecycle, LifecycleRule
+from dynafs.core.files.lifecycle import DAY_MS, Lifecycle, LifecycleRule
 from dynafs.system import SystemClock
 from tests.cli.in_process import dynafs
 from tests.cli.test_before_deleting import typed

@@ -17,7 +17,8 @@ from dynafs.__main__ import run
 run()
 """
 OF_NODES = {
-    "dynafs.node", "dynafs.http", "dynafs.storage", "dynafs.wire.messages", "dynafs.observe", "cryptography",
+    "dynafs.node", "dynafs.http", "dynafs.local.storage", "dynafs.core.wire.messages",
+    "dynafs.local.observe", "cryptography",
     "rocksdict", "structlog", "prometheus_client", "kinship", "uvloop", "aiohttp.web",
 }  # fmt: skip
 OF_OTHER_COMMANDS = {"dynafs.cli.nodes", "dynafs.cli.spec", "dynafs.cli.policies", "dynafs.mirror", "botocore"}

@@ -19,7 +19,7 @@ from rich.table import Table
 
 from dynafs.cli.terminal import Screen, print_json, shown
 from dynafs.client import DynafsClient
-from dynafs.observe.events import configure_logs
+from dynafs.local.observe.events import configure_logs
 from tests.cli.test_commands import dynafs
 from tests.client.serving import answering, json_answer
 from tests.support.commands import start_command

@@ -12,8 +12,8 @@ from dynafs.client import DynafsClient
 from dynafs.config import load_settings
 from dynafs.errors import ConfigError
 from dynafs.http.connections.certificate import ServerCertificate
+from dynafs.local.storage.directory import DataDirectory
 from dynafs.runtime import named
-from dynafs.storage.directory import DataDirectory
 from tests.cli.in_process import dynafs
 from tests.cli.test_folders import files_in, make_folder
 

@@ -6,8 +6,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from dynafs.client import DynafsClient
-from dynafs.files import FileName
-from dynafs.ring import file_hash, partition_of
+from dynafs.core.files import FileName
+from dynafs.core.ring import file_hash, partition_of
 from tests.conftest import LocalCluster
 from tests.support.stream_server import listening
 

@@ -17,9 +17,9 @@ from aiohttp import FormData
 from dynafs.api.buckets import NewBucket
 from dynafs.api.uploads import NewUpload
 from dynafs.client import DynafsClient, part_upload
+from dynafs.core.files import FileName
+from dynafs.core.files.envelope import PLAINTEXT_SIZE_BYTES as BLOCK
 from dynafs.errors import DynafsError, ServerRefused, SiblingsFound
-from dynafs.files import FileName
-from dynafs.files.envelope import PLAINTEXT_SIZE_BYTES as BLOCK
 from tests.cli.in_process import dynafs
 from tests.client.nodes import learned, owners_of, serving_node
 from tests.support.commands import PIPE, start_command

@@ -3,10 +3,10 @@
 import pytest
 
 from dynafs.api.headers import SESSION
-from dynafs.causality import Stamp
 from dynafs.client.requests.own_writes import OwnWrites
-from dynafs.files import FileName
-from dynafs.wire.session_token import OwnWrite, SessionToken
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName
+from dynafs.core.wire.session_token import OwnWrite, SessionToken
 
 pytestmark = pytest.mark.everyday
 

@@ -16,7 +16,7 @@ BEFORE, DAMAGED = dict.fromkeys("abc", b"old"), dict.fromkeys("abc", b"new")
 async def then(cluster, monkeypatch) -> str:
     """Return the time before the files of the bucket `demo` were overwritten."""
     monkeypatch.setattr("dynafs.client.requests.retries.PAUSES_S", (0.05,) * 400)
-    monkeypatch.setattr("dynafs.gateway.history.RESTORED_FILES_MAX", 2)
+    monkeypatch.setattr("dynafs.objects.gateway.history.RESTORED_FILES_MAX", 2)
     async with DynafsClient(cluster.url()) as client:
         await client.make_bucket("demo")
         await client.set_versioning("demo", "enabled")
@@ -56,7 +56,7 @@ async def test_file_that_fails_temporarily_is_retried_and_counted_once(cluster, 
         return await copy(source, *rest)
 
     monkeypatch.setattr(gateway, "copy", overloaded_once)
-    monkeypatch.setattr("dynafs.gateway.restore.RETRY_PAUSES_S", ())
+    monkeypatch.setattr("dynafs.objects.gateway.restore.RETRY_PAUSES_S", ())
     async with DynafsClient(cluster.url(), is_ring_aware=False) as client:
         report = await client.restore("demo", at=then)
         assert {action: count for action, count in report.counts.items() if count} == {"restored": 3}

@@ -7,9 +7,9 @@ import pytest
 from dynafs.client import DynafsClient
 from dynafs.client.requests import retries
 from dynafs.client.requests.retries import asks_for_patience, delete_with_retries, for_each, with_retries
+from dynafs.core.files.version import etag_of
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import ContentMismatch, DynafsError, ServerRefused, ServerUnreachable
-from dynafs.files.version import etag_of
-from dynafs.wire.segments import chunk_id_of
 from tests.client.serving import answering
 
 pytestmark = pytest.mark.everyday

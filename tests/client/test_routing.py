@@ -11,9 +11,9 @@ from dynafs.client import DynafsClient
 from dynafs.client.requests import hedging, routing
 from dynafs.client.requests.placement import Placement
 from dynafs.client.requests.routing import Routing
+from dynafs.core.files import FileName
+from dynafs.core.ring.change import Change
 from dynafs.errors import RingError, ServerUnreachable
-from dynafs.files import FileName
-from dynafs.ring.change import Change
 from tests.client.nodes import FakeNode, description, json_body, learned, owners_of, serving_node
 from tests.conftest import LocalCluster
 

@@ -30,7 +30,7 @@ from dynafs.client import DynafsClient
 from dynafs.client.deletes import delete_all
 from dynafs.client.listed_deletes import ListedDeletes
 from dynafs.client.requests.attempts import Attempts, NodeClock
-from dynafs.coordinator.late_writes import PROMPT_S
+from dynafs.cluster.coordinator.late_writes import PROMPT_S
 from tests.support.ports import free_port
 from tests.support.processes import PatientCluster
 from tests.support.reverse_proxies import PROXIES, printed, running

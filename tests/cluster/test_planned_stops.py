@@ -9,10 +9,10 @@ import pytest
 from aiohttp import ClientConnectorError, ClientSession
 from botocore.credentials import Credentials
 
-from dynafs.access import AccessKey
-from dynafs.files import FileName
+from dynafs.core.access import AccessKey
+from dynafs.core.files import FileName
+from dynafs.core.ring import file_hash
 from dynafs.http.s3.server import S3Server
-from dynafs.ring import file_hash
 from tests.http.test_blind_writes import put, writes
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.one_shot import one_shot_session

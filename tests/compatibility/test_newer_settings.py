@@ -5,8 +5,8 @@ from msgspec.structs import replace
 
 from dynafs.api.spec import BucketSpec, Spec
 from dynafs.client import DynafsClient
+from dynafs.core.files.lifecycle import RULES_MAX, Lifecycle, LifecycleRule
 from dynafs.errors import ServerRefused
-from dynafs.files.lifecycle import RULES_MAX, Lifecycle, LifecycleRule
 from tests.cli.in_process import dynafs
 from tests.contract.deployment import deploy
 from tests.contract.receiver import receiver

@@ -8,14 +8,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.admission.budget import ByteBudget
-from dynafs.admission.reservation import Client, Reservation
-from dynafs.causality import Stamp
-from dynafs.contents.download import Download
-from dynafs.files import FileName, Manifest, Version, VersionKind
-from dynafs.files.layout import Span
-from dynafs.files.ranges import ByteRange, merge_ranges
-from dynafs.ports.rows import CachedRange, ColdRange
+from dynafs.cluster.admission.budget import ByteBudget
+from dynafs.cluster.admission.reservation import Client, Reservation
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName, Manifest, Version, VersionKind
+from dynafs.core.files.layout import Span
+from dynafs.core.files.ranges import ByteRange, merge_ranges
+from dynafs.local.ports.rows import CachedRange, ColdRange
+from dynafs.objects.contents.download import Download
 from dynafs.sim.environment.loop import run_virtually
 
 pytestmark = pytest.mark.everyday
@@ -159,8 +159,8 @@ def test_every_chunk_of_a_file_in_parts_is_reserved_in_full() -> None:
 
 def test_runs_and_pieces_add_up_to_the_range(monkeypatch, rng) -> None:
     """Whatever is cached, and however much of a run is sent."""
-    monkeypatch.setattr("dynafs.contents.download.SLICE_SIZE_BYTES", CHUNK)
-    monkeypatch.setattr("dynafs.contents.cached_runs.RUN_SIZE_BYTES", 3 * CHUNK)
+    monkeypatch.setattr("dynafs.objects.contents.download.SLICE_SIZE_BYTES", CHUNK)
+    monkeypatch.setattr("dynafs.objects.contents.cached_runs.RUN_SIZE_BYTES", 3 * CHUNK)
     contents, sent_sizes = bytes(range(250)), []
 
     async def main() -> None:
@@ -187,7 +187,7 @@ def test_runs_and_pieces_add_up_to_the_range(monkeypatch, rng) -> None:
 
 
 def test_chunks_that_only_look_cached_are_fetched_ahead(monkeypatch) -> None:
-    monkeypatch.setattr("dynafs.contents.download.SLICE_SIZE_BYTES", CHUNK)
+    monkeypatch.setattr("dynafs.objects.contents.download.SLICE_SIZE_BYTES", CHUNK)
 
     async def send_nothing(_):
         return 0
@@ -204,7 +204,7 @@ def test_chunks_that_only_look_cached_are_fetched_ahead(monkeypatch) -> None:
 
 @pytest.mark.parametrize(("load_s", "reads"), [(0.01, [0]), (3600, [0, 1, 2, 3, 4, 5])], ids=["quick", "hung"])
 def test_cold_chunks_go_in_runs_unless_their_disk_is_late(monkeypatch, load_s, reads) -> None:
-    monkeypatch.setattr("dynafs.contents.download.SLICE_SIZE_BYTES", CHUNK)
+    monkeypatch.setattr("dynafs.objects.contents.download.SLICE_SIZE_BYTES", CHUNK)
 
     class ColdChunks(Chunks):
         in_page_cache = range(6)

@@ -4,14 +4,14 @@ import os
 from types import SimpleNamespace
 
 from dynafs.admin.export.keys import ExportKeys
-from dynafs.contents.files import FileReader
-from dynafs.events.event import Actor
-from dynafs.files import FileName
-from dynafs.files.file_key import FileKey, wrap_key
-from dynafs.files.policy import BucketPolicy
-from dynafs.files.version import CHECKSUM_TYPE_FIELD, ETAG_DIGEST, PARTS_FIELD
-from dynafs.gateway import SSE_S3, UNCHANGED, BodyInfo, CopySource, Encryption, Write
-from dynafs.ring.store_keys import StoreKeys
+from dynafs.core.files import FileName
+from dynafs.core.files.file_key import FileKey, wrap_key
+from dynafs.core.files.policy import BucketPolicy
+from dynafs.core.files.version import CHECKSUM_TYPE_FIELD, ETAG_DIGEST, PARTS_FIELD
+from dynafs.core.ring.store_keys import StoreKeys
+from dynafs.objects.contents.files import FileReader
+from dynafs.objects.events.event import Actor
+from dynafs.objects.gateway import SSE_S3, UNCHANGED, BodyInfo, CopySource, Encryption, Write
 from tests.support.encryption import ENCRYPTION, turn_encryption_on
 from tests.support.file_requests import get, put
 
@@ -58,7 +58,7 @@ async def test_cut_off_node_does_not_wait_for_the_default_at_each_write(make_clu
     await cluster.stop("n2", "n3")
     read = services.records.read
     reads = []
-    monkeypatch.setattr("dynafs.catalog.bucket_settings.LIFETIME_S", 60)
+    monkeypatch.setattr("dynafs.objects.catalog.bucket_settings.LIFETIME_S", 60)
     monkeypatch.setattr(services.records, "read", lambda key, *rest: reads.append(key) or read(key, *rest))
     assert [await services.keyring.is_default("demo") for _ in range(3)] == [True] * 3
     assert reads.count(FileName.of_bucket("demo").key) == 1

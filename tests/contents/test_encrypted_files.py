@@ -7,14 +7,14 @@ from itertools import accumulate
 import pytest
 from msgspec.structs import replace
 
-from dynafs.contents.digests import ExpectedDigest
+from dynafs.core.files import FileName
+from dynafs.core.files.envelope import BLOCK_SIZE_BYTES, PLAINTEXT_SIZE_BYTES
+from dynafs.core.files.file_key import FileKey, RangeDecryptor
+from dynafs.core.files.policy import MIB
 from dynafs.errors import BodyIncomplete, DecryptionFailed, DigestMismatch, NotFound
-from dynafs.files import FileName
-from dynafs.files.envelope import BLOCK_SIZE_BYTES, PLAINTEXT_SIZE_BYTES
-from dynafs.files.file_key import FileKey, RangeDecryptor
-from dynafs.files.policy import MIB
-from dynafs.gateway import SSE_S3, BodyInfo, Encryption, Write
-from dynafs.multipart.part_choice import Completion, WantedPart
+from dynafs.objects.contents.digests import ExpectedDigest
+from dynafs.objects.gateway import SSE_S3, BodyInfo, Encryption, Write
+from dynafs.objects.multipart.part_choice import Completion, WantedPart
 from tests.support.coding import pieces, turn_code_on
 from tests.support.encryption import ENCRYPTION, turn_encryption_on
 

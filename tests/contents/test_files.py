@@ -4,8 +4,8 @@ from collections import Counter
 
 from aiohttp import ClientSession
 
-from dynafs.files import FileName
-from dynafs.wire.messages.codec import Request
+from dynafs.core.files import FileName
+from dynafs.core.wire.messages.codec import Request
 from tests.support.waiting import until
 
 HOUR_MS = 3_600_000

@@ -10,14 +10,14 @@ from crc32c import crc32c
 
 from dynafs.api.uploads import NewUpload
 from dynafs.client import DynafsClient
+from dynafs.core.files import FileName
+from dynafs.core.files.policy import KIB, MIB, StoredPolicy
+from dynafs.core.wire.segments import chunk_id_of, transfer_checksum
 from dynafs.errors import ChunkCorrupt, ChunkMismatch
-from dynafs.files import FileName
-from dynafs.files.policy import KIB, MIB, StoredPolicy
-from dynafs.gateway import BodyInfo, Write
-from dynafs.storage.chunk_checksums import BLOCKS
-from dynafs.storage.posix_disk import PosixDisk, PosixFile
-from dynafs.storage.recovery import forget_places, rebuild
-from dynafs.wire.segments import chunk_id_of, transfer_checksum
+from dynafs.local.storage.chunk_checksums import BLOCKS
+from dynafs.local.storage.posix_disk import PosixDisk, PosixFile
+from dynafs.local.storage.recovery import forget_places, rebuild
+from dynafs.objects.gateway import BodyInfo, Write
 from tests.support.compression import text
 from tests.support.file_requests import get, put
 from tests.support.store_rows import StoreRows
@@ -156,7 +156,7 @@ async def test_slice_that_is_damaged_in_the_spool_is_not_acknowledged(single, st
 
 
 async def test_uploads_beyond_a_full_spool_use_free_memory_and_then_get_503(single, session, monkeypatch):
-    monkeypatch.setattr("dynafs.storage.spool.SLOTS_MAX", 0)
+    monkeypatch.setattr("dynafs.local.storage.spool.SLOTS_MAX", 0)
     body = os.urandom(5 * MIB)
     assert await put(session, single.file_url("demo/a"), body) == 201
     assert await get(session, single.file_url("demo/a")) == (200, body)

@@ -2,10 +2,10 @@
 
 import pytest
 
+from dynafs.core.files import FileName
 from dynafs.errors import WriteQuorumLost
-from dynafs.files import FileName
-from dynafs.gateway import BodyInfo, Write
 from dynafs.http.download import whole
+from dynafs.objects.gateway import BodyInfo, Write
 
 NAME, BODY = FileName("demo", "f"), bytes(200_000)
 

@@ -11,14 +11,14 @@ from dynafs.cli.files.checksums import Checksums
 from dynafs.cli.files.comparison import Comparison, Folder, list_folder
 from dynafs.cli.files.local_tree import LocalFile, state_of
 from dynafs.client import DynafsClient
-from dynafs.contents import digests
-from dynafs.contents.chunker import BodyInfo, UploadPlan
-from dynafs.contents.digests import ExpectedDigest
-from dynafs.contents.publish import WriteTarget
+from dynafs.core.files import BucketPolicy, FileName, Version
 from dynafs.errors import DigestMismatch
-from dynafs.files import BucketPolicy, FileName, Version
 from dynafs.http.download import whole
-from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN
+from dynafs.local.threads.pool import HANDED_SIZE_BYTES_MIN
+from dynafs.objects.contents import digests
+from dynafs.objects.contents.chunker import BodyInfo, UploadPlan
+from dynafs.objects.contents.digests import ExpectedDigest
+from dynafs.objects.contents.publish import WriteTarget
 from tests.support.local_cluster import shares_cluster
 
 KIB = 1 << 10

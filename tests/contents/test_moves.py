@@ -8,11 +8,11 @@ import pytest
 
 from dynafs.api.buckets import NewBucket
 from dynafs.client import DynafsClient
-from dynafs.contents.outcomes import Attempt
+from dynafs.core.files import FileName
+from dynafs.core.files.history.changes import SetTags
+from dynafs.core.files.versioning import VersioningMode
 from dynafs.errors import Overloaded, ServerRefused
-from dynafs.files import FileName
-from dynafs.files.history.changes import SetTags
-from dynafs.files.versioning import VersioningMode
+from dynafs.objects.contents.outcomes import Attempt
 
 BODY = b"the only copy"
 KINDS = ("plain", "versioned", "suspended", "available", "keep-both")
@@ -190,7 +190,8 @@ async def test_retry_keeps_the_source_if_an_earlier_release_has_copied_it(site, 
     await site.put("plain/a")
     with monkeypatch.context() as patch:
         patch.setattr(
-            "dynafs.contents.outcomes.Attempt", lambda **fields: msgspec.structs.replace(Attempt(**fields), source=None)
+            "dynafs.objects.contents.outcomes.Attempt",
+            lambda **fields: msgspec.structs.replace(Attempt(**fields), source=None),
         )
         await site.move_halfway("plain/a", "plain/b", "key")
     assert await site.move(1, "plain/a", "plain/b", request_key="key") == "file_changed"

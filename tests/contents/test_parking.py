@@ -53,8 +53,8 @@ async def test_crowd_of_slow_uploads_finishes_and_lets_another_pass(make_cluster
 async def test_without_a_spool_only_an_upload_that_is_far_behind_loses_scarce_memory(
     make_cluster, session, monkeypatch, lag_s_max, status
 ):
-    monkeypatch.setattr("dynafs.storage.spool.SLOTS_MAX", 0)
-    monkeypatch.setattr("dynafs.contents.parking.LAG_WITHOUT_SPOOL_S_MAX", lag_s_max)
+    monkeypatch.setattr("dynafs.local.storage.spool.SLOTS_MAX", 0)
+    monkeypatch.setattr("dynafs.objects.contents.parking.LAG_WITHOUT_SPOOL_S_MAX", lag_s_max)
     cluster = make_cluster(**SINGLE, limits={"upload_seat_bytes": MIB}, cluster={"chunk_size_bytes": MIB})
     await cluster.start()
     resume = asyncio.Event()

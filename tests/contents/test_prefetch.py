@@ -5,13 +5,13 @@ import time
 
 import pytest
 
-from dynafs.contents import lookahead
-from dynafs.files import FileName
-from dynafs.files.policy import MIB
-from dynafs.storage import prefetch
-from dynafs.storage.posix_disk import PosixFile
-from dynafs.wire.messages.chunks import PieceRange
-from dynafs.wire.segments import chunk_id_of
+from dynafs.core.files import FileName
+from dynafs.core.files.policy import MIB
+from dynafs.core.wire.messages.chunks import PieceRange
+from dynafs.core.wire.segments import chunk_id_of
+from dynafs.local.storage import prefetch
+from dynafs.local.storage.posix_disk import PosixFile
+from dynafs.objects.contents import lookahead
 from tests.support.coding import turn_code_on
 from tests.support.encryption import ENCRYPTION, turn_encryption_on
 from tests.support.file_requests import get, put

@@ -6,10 +6,10 @@ from itertools import pairwise
 
 import pytest
 
-from dynafs.contents import read_ahead
-from dynafs.contents.chunker import BodyInfo
-from dynafs.contents.read_ahead import ReadAhead
 from dynafs.errors import BodyIncomplete, StoreFailed, StoreFull
+from dynafs.objects.contents import read_ahead
+from dynafs.objects.contents.chunker import BodyInfo
+from dynafs.objects.contents.read_ahead import ReadAhead
 from dynafs.sim.environment.loop import run_virtually
 
 pytestmark = pytest.mark.everyday

@@ -16,7 +16,7 @@ async def deployment(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[
     """Return three running nodes."""
     with pytest.MonkeyPatch.context() as patch:
         patch.delenv("AWS_PROFILE", raising=False)
-        patch.setattr("dynafs.observe.audit_file.FLUSH_INTERVAL_S", 0.02)
+        patch.setattr("dynafs.local.observe.audit_file.FLUSH_INTERVAL_S", 0.02)
         async with deploy(tmp_path_factory.mktemp("contract")) as running:
             yield running
 

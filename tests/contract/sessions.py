@@ -7,7 +7,7 @@ from typing import NamedTuple
 import boto3
 from botocore.config import Config
 
-from dynafs.access.session import Terms
+from dynafs.core.access.session import Terms
 
 ROLE = {"RoleArn": "arn:aws:iam::123456789012:role/any", "RoleSessionName": "job-7"}
 

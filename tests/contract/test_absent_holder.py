@@ -10,9 +10,9 @@ import pytest
 from aiohttp import ClientSession
 
 from dynafs.client import DynafsClient
-from dynafs.contents.claims import BATCH_CHUNKS_MAX
 from dynafs.errors import ServerRefused
-from dynafs.observe import metrics
+from dynafs.local.observe import metrics
+from dynafs.objects.contents.claims import BATCH_CHUNKS_MAX
 from tests.contract.deployment import deploy
 from tests.s3.conftest import S3Client, refusal
 from tests.support.coding import pieces, turn_code_on
@@ -26,8 +26,8 @@ READ_TIMEOUT_S = 4
 
 @pytest.fixture
 def _long_wait(monkeypatch):
-    monkeypatch.setattr("dynafs.contents.claims.MOVE_BYTES_PER_S", 1)
-    monkeypatch.setattr("dynafs.contents.claims.WAIT_S_MAX", 600)
+    monkeypatch.setattr("dynafs.objects.contents.claims.MOVE_BYTES_PER_S", 1)
+    monkeypatch.setattr("dynafs.objects.contents.claims.WAIT_S_MAX", 600)
     monkeypatch.setattr("dynafs.http.heartbeat.SPACE_INTERVAL_S", 0.1)
     monkeypatch.setattr("dynafs.http.heartbeat.SILENCE_S_MAX", 0.5)
     monkeypatch.setattr("dynafs.client.requests.connection.IDLE_TIMEOUT_S", READ_TIMEOUT_S)
@@ -126,7 +126,7 @@ async def test_copy_ends_though_its_node_is_the_next_to_stop(one):
 
 
 async def test_moves_wait_for_memory_and_end_when_the_holder_is_back(tmp_path, monkeypatch):
-    monkeypatch.setattr("dynafs.contents.claims.WAIT_S_MAX", 0)
+    monkeypatch.setattr("dynafs.objects.contents.claims.WAIT_S_MAX", 0)
     monkeypatch.setattr("dynafs.http.heartbeat.SPACE_INTERVAL_S", 0.3)
     async with deploy(tmp_path) as one:
         await turn_code_on(one.cluster)

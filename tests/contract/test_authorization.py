@@ -5,7 +5,7 @@ import json
 import pytest
 import pytest_asyncio
 
-from dynafs.access import Action
+from dynafs.core.access import Action
 from tests.contract.policies import bucket_policy, on_path, refused
 from tests.contract.write_requests import ALL, Attempt, copy, fast_path, native, s3, s3_copy, s3_tagging
 

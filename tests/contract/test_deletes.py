@@ -10,7 +10,7 @@ from dynafs.api.deletes import DELETES_MAX, DELETES_SIZE_BYTES_MAX
 from dynafs.client import FileToDelete
 from dynafs.client.deletes import delete_all, refusal_of
 from dynafs.client.requests import retries
-from dynafs.coordinator.batch_delete import BatchDeleter
+from dynafs.cluster.coordinator.batch_delete import BatchDeleter
 from dynafs.errors import RequestInvalid, ServerRefused, ServerUnreachable
 from dynafs.http.access import rate_limits
 from tests.contract.deployment import deploy

@@ -7,8 +7,8 @@ import pytest
 import pytest_asyncio
 
 from dynafs.client import NotificationRule
+from dynafs.core.files.notifications import CREATED, SETTING
 from dynafs.errors import ServerRefused
-from dynafs.files.notifications import CREATED, SETTING
 from tests.cli.in_process import dynafs
 from tests.contract.receiver import receiver
 from tests.contract.test_listening import status_of, take

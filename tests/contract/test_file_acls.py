@@ -7,9 +7,9 @@ import pytest_asyncio
 from aiohttp import ClientSession, FormData
 from structlog.testing import capture_logs
 
-from dynafs.access import Right
 from dynafs.api.buckets import NewBucket
 from dynafs.api.spec import BucketSpec, Spec
+from dynafs.core.access import Right
 from dynafs.errors import DynafsError
 from dynafs.http.native.route_table import ROUTES
 from dynafs.http.s3.router import OPERATIONS

@@ -11,8 +11,8 @@ import pytest
 import pytest_asyncio
 from botocore.config import Config
 
-from dynafs.access import Action
 from dynafs.api.spec import BucketSpec, Spec
+from dynafs.core.access import Action
 from dynafs.errors import PublicAccessBlocked, ServerRefused
 from tests.contract.deployment import deploy
 from tests.contract.policies import bucket_policy, document, refused, statement

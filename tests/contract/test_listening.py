@@ -9,9 +9,9 @@ from functools import partial
 import pytest
 
 from dynafs.client import DynafsClient
+from dynafs.core.files.notifications import DELETE, PUT, REMOVED
 from dynafs.errors import ServerRefused
-from dynafs.events.event import Event
-from dynafs.files.notifications import DELETE, PUT, REMOVED
+from dynafs.objects.events.event import Event
 from tests.cli.in_process import dynafs
 from tests.contract.deployment import deploy
 from tests.contract.policies import bucket_policy, document, on_path, statement
@@ -132,7 +132,7 @@ async def test_bad_and_surplus_listeners_are_refused(deployment, monkeypatch, li
     bucket, client = await deployment.bucket(), deployment.admin.client
     assert await status_of(client.watch("missing")) == 404
     assert await status_of(client.watch(bucket, events=["put"])) == 400
-    monkeypatch.setattr(f"dynafs.listening.listeners.{limit}", 2)
+    monkeypatch.setattr(f"dynafs.objects.listening.listeners.{limit}", 2)
 
     async def is_admitted(opened):
         with suppress(ServerRefused):
@@ -147,10 +147,10 @@ async def test_bad_and_surplus_listeners_are_refused(deployment, monkeypatch, li
 
 @pytest.mark.parametrize("limit", ["listeners.BEHIND_MAX", "mailboxes.EVENTS_MAX"])
 async def test_a_listener_that_falls_behind_is_told_and_forgotten(deployment, monkeypatch, limit):
-    monkeypatch.setattr(f"dynafs.listening.{limit}", 3)
+    monkeypatch.setattr(f"dynafs.objects.listening.{limit}", 3)
     bucket, feed = await deployment.bucket(), feed_of(deployment, "n2")
     async with deployment.admin.client.watch(bucket) as events:
-        monkeypatch.setattr("dynafs.listening.leases.LEASE_S", 0)
+        monkeypatch.setattr("dynafs.objects.listening.leases.LEASE_S", 0)
         for _ in range(5):
             feed.publish(Event(PUT, bucket, "k", 1))
         with pytest.raises(ServerRefused, match="behind"):

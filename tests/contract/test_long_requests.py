@@ -14,12 +14,12 @@ import pytest
 import pytest_asyncio
 from aiohttp import ClientPayloadError, ClientSession, CookieJar
 
-from dynafs.access import ANONYMOUS_ID
 from dynafs.api.keys import KeyGrant, UrlToSign
 from dynafs.api.times import iso_time
 from dynafs.api.uploads import NewUpload
-from dynafs.gateway.deletion import BATCHED_FILES_MAX
+from dynafs.core.access import ANONYMOUS_ID
 from dynafs.http.connections.feeder import Feeder
+from dynafs.objects.gateway.deletion import BATCHED_FILES_MAX
 from tests.contract.deployment import CHUNK_SIZE_BYTES
 from tests.contract.policies import document, on_path, refused
 from tests.contract.sessions import issued
@@ -320,7 +320,7 @@ async def test_paced_read_that_outlasts_its_rights_is_not_sent(one, monkeypatch)
 
 
 async def test_download_from_the_page_cache_lasts_as_long_as_its_rights(one, monkeypatch) -> None:
-    monkeypatch.setattr("dynafs.contents.cached_runs.RUN_CHUNKS", 2)
+    monkeypatch.setattr("dynafs.objects.contents.cached_runs.RUN_CHUNKS", 2)
     await put(one._replace(data=OLD))
     for _ in range(2):
         assert await download(one, "native") == OLD

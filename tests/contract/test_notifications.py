@@ -7,8 +7,8 @@ import pytest_asyncio
 from aiohttp import ClientSession
 
 from dynafs.client import DynafsClient, NotificationRule
+from dynafs.core.files.notifications import CHANGING, CREATED
 from dynafs.errors import ServerRefused
-from dynafs.files.notifications import CHANGING, CREATED
 from tests.cli.in_process import dynafs
 from tests.contract.deployment import deploy
 from tests.contract.receiver import receiver, running_mc
@@ -101,7 +101,7 @@ async def test_a_write_removes_the_mark_of_an_interrupted_change(deployment, hoo
     settings = deployment.cluster.nodes["n1"].services.bucket_settings
     await deployment.admin.client.set_notifications(hook.name, [NotificationRule(target=hook.name)])
     await settings.change(hook.name, CHANGING, '"crashed"')
-    monkeypatch.setattr("dynafs.catalog.notifications.MARK_MS_MAX", -60_000)
+    monkeypatch.setattr("dynafs.objects.catalog.notifications.MARK_MS_MAX", -60_000)
     await put_through_all(deployment, hook.name, "{}")
     await until_equal(3, lambda: len(hook.keys()))
     assert CHANGING not in await settings.read(hook.name)
@@ -109,7 +109,7 @@ async def test_a_write_removes_the_mark_of_an_interrupted_change(deployment, hoo
 
 async def test_nothing_shows_a_secret(deployment, hook, monkeypatch):
     client, name, url, shown = deployment.admin.client, hook.name, f"{hook.url}?code={SECRET}", []
-    monkeypatch.setattr("dynafs.catalog.targets.TARGETS_MAX", 1)
+    monkeypatch.setattr("dynafs.objects.catalog.targets.TARGETS_MAX", 1)
     for problem, *given in (
         ("password", name, hook.url.replace("//", f"//me:{SECRET}@"), ""),
         ("http://HOST", name, SECRET, ""),

@@ -4,8 +4,8 @@ import pytest
 import pytest_asyncio
 from aiohttp import ClientSession
 
-from dynafs.access.key import ROOT_KEY
 from dynafs.api.spec import BucketSpec, KeySpec, Spec
+from dynafs.core.access.key import ROOT_KEY
 from tests.cli.in_process import dynafs
 from tests.contract.deployment import deploy
 from tests.support.policy_documents import document, key_document, statement
@@ -30,7 +30,7 @@ async def test_public_policy_needs_only_a_quorum_before_an_outage_is_noticed(tmp
     async with deploy(tmp_path) as three:
         await three.admin.client.put("demo", "f", b"x")
         await three.cluster.stop("n3")
-        monkeypatch.setattr("dynafs.catalog.upgrade_gate.check_all_upgraded", lambda *_: None)
+        monkeypatch.setattr("dynafs.objects.catalog.upgrade_gate.check_all_upgraded", lambda *_: None)
         await three.admin.s3.put_bucket_policy(Bucket="demo", Policy=PUBLIC)
         assert await visit(f"{three.s3_url}/demo/f") == 200
         assert not three.cluster.nodes["n1"].services.cluster.view.state.is_upgrade_final

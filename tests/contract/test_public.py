@@ -8,11 +8,11 @@ import time
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.access.policy.document import POLICY_SIZE_BYTES_MAX
 from dynafs.api.keys import KeyGrant
-from dynafs.catalog.access_keys import LIFETIME_S
 from dynafs.client import DynafsClient
+from dynafs.core.access.policy.document import POLICY_SIZE_BYTES_MAX
 from dynafs.errors import Overloaded, ServerRefused
+from dynafs.objects.catalog.access_keys import LIFETIME_S
 from tests.cli.in_process import dynafs
 from tests.contract.deployment import deploy
 from tests.support.policy_documents import ARN, document, statement
@@ -227,7 +227,7 @@ async def test_one_bucket_is_closed_by_its_admin(site):
 
 
 async def test_every_page_is_listed_and_closed_and_a_failure_loses_no_report(site, monkeypatch):
-    monkeypatch.setattr("dynafs.gateway.files.PAGE_BUCKETS", 2)
+    monkeypatch.setattr("dynafs.objects.gateway.files.PAGE_BUCKETS", 2)
     buckets = [f"bucket-{number}" for number in range(7)]
     for bucket in buckets:
         await make(site, bucket, everywhere())
@@ -244,7 +244,7 @@ async def test_every_page_is_listed_and_closed_and_a_failure_loses_no_report(sit
         patch.setattr(settings, "update", failing)
         report = await run(site, "public", "close", code=1)
     assert [bucket for bucket in buckets if f"policy set {bucket}" in report] == buckets[:2]
-    monkeypatch.setattr("dynafs.gateway.public.REQUEST_S_MAX", 0)
+    monkeypatch.setattr("dynafs.objects.gateway.public.REQUEST_S_MAX", 0)
     assert list((await site.admin.client.close_public_access()).former_policies) == buckets[2:]
     assert (await site.admin.client.public_access()).entries == []
 

@@ -9,7 +9,7 @@ import pytest_asyncio
 from aiohttp import ClientSession
 from botocore.exceptions import ClientError
 
-from dynafs.access import sign_url
+from dynafs.core.access import sign_url
 from dynafs.errors import ServerRefused
 from tests.cli.in_process import dynafs
 from tests.contract.deployment import deploy

@@ -320,7 +320,7 @@ async def test_sessions_share_the_rate_limit_of_their_parent(tmp_path) -> None:
 
 
 async def test_a_node_without_a_quorum_trusts_a_key_but_not_its_sessions(tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr("dynafs.catalog.access_keys.LIFETIME_S", 0)
+    monkeypatch.setattr("dynafs.objects.catalog.access_keys.LIFETIME_S", 0)
     async with deploy(tmp_path, 2) as own:
         session = await issued(own, own.admin)
         await own.cluster.stop("n2")

@@ -10,9 +10,9 @@ from aiohttp import web
 from botocore.exceptions import ClientError
 
 from dynafs.api.deletes import FileToDelete
+from dynafs.core.files.notifications import NotificationRule
 from dynafs.errors import ServerRefused
-from dynafs.events.event import Actor
-from dynafs.files.notifications import NotificationRule
+from dynafs.objects.events.event import Actor
 from tests.contract.writers import WRITERS
 from tests.support.event_receiver import EventReceiver
 from tests.support.waiting import until, until_equal

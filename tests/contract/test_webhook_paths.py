@@ -7,10 +7,10 @@ from dynafs.admin.notices.ledger import LEDGER_FACT
 from dynafs.api.notifications import TargetSpec
 from dynafs.api.spec import Spec
 from dynafs.client import DynafsClient
-from dynafs.coordinator.commit import UNSTAMPED
-from dynafs.files import Version, VersionKind
-from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
-from dynafs.files.write_condition import WriteCondition
+from dynafs.cluster.coordinator.commit import UNSTAMPED
+from dynafs.core.files import Version, VersionKind
+from dynafs.core.files.version import UPLOAD_ID_SIZE_BYTES
+from dynafs.core.files.write_condition import WriteCondition
 from tests.cli.in_process import dynafs
 from tests.contract.deployment import TOKEN, deploy
 from tests.contract.receiver import receiver

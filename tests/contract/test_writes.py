@@ -8,7 +8,7 @@ from aiohttp import ClientSession
 from yarl import URL
 
 from dynafs.api.headers import CONTEXT
-from dynafs.files.manifest import FILE_CHUNKS_MAX
+from dynafs.core.files.manifest import FILE_CHUNKS_MAX
 from tests.contract.deployment import CHUNK_SIZE_BYTES, KINDS
 from tests.contract.write_requests import ALL, NATIVE, WITH_CONTENTS, Attempt, Refused, native, s3_tagging
 

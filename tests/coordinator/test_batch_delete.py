@@ -3,8 +3,8 @@
 import asyncio
 
 from dynafs.client import DynafsClient
-from dynafs.files import FileName
-from dynafs.ring import file_hash
+from dynafs.core.files import FileName
+from dynafs.core.ring import file_hash
 from tests.support.waiting import until, until_equal
 
 PATHS = [f"{number}" for number in range(30)]

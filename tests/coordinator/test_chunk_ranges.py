@@ -7,9 +7,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from dynafs.replica.chunks import ChunkService
-from dynafs.wire.compression import compress
-from dynafs.wire.segments import chunk_id_of
+from dynafs.cluster.replica.chunks import ChunkService
+from dynafs.core.wire.compression import compress
+from dynafs.core.wire.segments import chunk_id_of
 from tests.support.file_requests import put
 from tests.support.waiting import until
 

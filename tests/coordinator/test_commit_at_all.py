@@ -2,9 +2,9 @@
 
 import pytest
 
-from dynafs.causality import Stamp
+from dynafs.core.causality import Stamp
+from dynafs.core.wire.messages.records import PrepareRecord
 from dynafs.errors import QuorumError
-from dynafs.wire.messages.records import PrepareRecord
 from tests.support.lost_nodes import run
 
 

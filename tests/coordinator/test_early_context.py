@@ -2,8 +2,8 @@
 
 import pytest
 
-from dynafs.quorum import QuorumPolicy
-from dynafs.ring import file_hash
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.core.ring import file_hash
 
 pytestmark = pytest.mark.everyday
 

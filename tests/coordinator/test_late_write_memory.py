@@ -5,10 +5,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from dynafs.coordinator.late_writes import REMEMBERED_WRITES, LateWrites
-from dynafs.coordinator.sender import SENDER, Sender
+from dynafs.cluster.coordinator.late_writes import REMEMBERED_WRITES, LateWrites
+from dynafs.cluster.coordinator.sender import SENDER, Sender
+from dynafs.core.files import FileName
 from dynafs.errors import Overtaken
-from dynafs.files import FileName
 
 
 async def test_late_commit_finds_its_rival_without_reading_other_keys():

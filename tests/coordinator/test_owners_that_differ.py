@@ -4,12 +4,12 @@ import asyncio
 
 import pytest
 
+from dynafs.core.ring.change import Change
+from dynafs.core.wire.messages.chunks import ReadChunk, StoreChunk
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import WriteQuorumLost
-from dynafs.ring.change import Change
 from dynafs.sim.scenarios.ring import change
 from dynafs.sim.scenarios.stage import rot_all
-from dynafs.wire.messages.chunks import ReadChunk, StoreChunk
-from dynafs.wire.segments import chunk_id_of
 from tests.support.overtaking import change_replies
 from tests.support.versioned_world import name_of, run_with_bucket
 from tests.support.world_steps import block, stage_of

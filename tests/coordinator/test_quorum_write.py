@@ -6,8 +6,8 @@ import time
 import pytest
 from aiohttp import ClientSession
 
+from dynafs.core.wire.messages.records import StoreRecord
 from dynafs.errors import StoreFailed
-from dynafs.wire.messages.records import StoreRecord
 from tests.support.file_requests import get, put
 from tests.support.local_cluster import REQUEST_S
 

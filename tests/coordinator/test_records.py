@@ -7,9 +7,9 @@ import time
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.causality import Stamp
-from dynafs.files import FileName, Version, VersionKind
-from dynafs.wire.records import decode_record, encode_record
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName, Version, VersionKind
+from dynafs.core.wire.records import decode_record, encode_record
 from tests.support.file_requests import get, put, stored_time
 from tests.support.local_cluster import REQUEST_S
 from tests.support.waiting import until_equal

@@ -2,7 +2,7 @@
 
 import itertools
 
-from dynafs.wire.segments import chunk_id_of
+from dynafs.core.wire.segments import chunk_id_of
 from tests.support.proxy import Proxy
 from tests.support.waiting import until
 

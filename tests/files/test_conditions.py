@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from dynafs.core.files.conditions import Conditions, Validators, allows_range, names_etag, needs_contents, parse_date
 from dynafs.errors import PreconditionFailed
-from dynafs.files.conditions import Conditions, Validators, allows_range, names_etag, needs_contents, parse_date
 
 pytestmark = pytest.mark.everyday
 

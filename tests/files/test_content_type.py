@@ -24,7 +24,7 @@ COMMON = {
 def test_common_types_need_no_table_on_the_machine():
     program = (
         "import mimetypes, sys; mimetypes.knownfiles.clear()\n"
-        "from dynafs.files.content_type import guess_content_type\n"
+        "from dynafs.core.files.content_type import guess_content_type\n"
         "for name in sys.argv[1:]: print(guess_content_type(name))"
     )
     printed = subprocess.check_output([sys.executable, "-c", program, *COMMON], text=True)

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.files.dated_rules import DatedRules
-from dynafs.files.lifecycle import DAY_MS, Lifecycle, LifecycleRule
-from dynafs.files.rule_clauses import clauses_of
+from dynafs.core.files.dated_rules import DatedRules
+from dynafs.core.files.lifecycle import DAY_MS, Lifecycle, LifecycleRule
+from dynafs.core.files.rule_clauses import clauses_of
 
 DAYS = st.sampled_from([None, 3, 30])
 RULE = st.builds(

@@ -2,10 +2,10 @@
 
 import pytest
 
-from dynafs.files.history.fields import History
-from dynafs.files.history.forked_locks import with_lock_of
-from dynafs.files.history.locks import NO_LOCK, Lock, Retention, RetentionMode
-from dynafs.files.version import UNSTAMPED, Version, VersionKind
+from dynafs.core.files.history.fields import History
+from dynafs.core.files.history.forked_locks import with_lock_of
+from dynafs.core.files.history.locks import NO_LOCK, Lock, Retention, RetentionMode
+from dynafs.core.files.version import UNSTAMPED, Version, VersionKind
 
 pytestmark = pytest.mark.everyday
 

@@ -5,8 +5,8 @@ from datetime import date, timedelta
 import pytest
 from msgspec.structs import replace
 
+from dynafs.core.files.lifecycle import DAY_MS, SETTING, Due, Lifecycle, LifecycleRule
 from dynafs.errors import RequestInvalid
-from dynafs.files.lifecycle import DAY_MS, SETTING, Due, Lifecycle, LifecycleRule
 
 pytestmark = pytest.mark.everyday
 

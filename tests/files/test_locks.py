@@ -2,15 +2,15 @@
 
 import pytest
 
+from dynafs.core.files import FileName
+from dynafs.core.files.history.changes import SetLegalHold
+from dynafs.core.files.history.fields import History
+from dynafs.core.files.history.locks import Lock, Retention, RetentionMode
+from dynafs.core.files.history.rule import Rule
+from dynafs.core.files.history.times import AgreedTime
+from dynafs.core.files.version import UNSTAMPED, Version, VersionKind
+from dynafs.core.files.versioning import Versioning, VersioningMode
 from dynafs.errors import LockNotEnabled
-from dynafs.files import FileName
-from dynafs.files.history.changes import SetLegalHold
-from dynafs.files.history.fields import History
-from dynafs.files.history.locks import Lock, Retention, RetentionMode
-from dynafs.files.history.rule import Rule
-from dynafs.files.history.times import AgreedTime
-from dynafs.files.version import UNSTAMPED, Version, VersionKind
-from dynafs.files.versioning import Versioning, VersioningMode
 
 pytestmark = pytest.mark.everyday
 

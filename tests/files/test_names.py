@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from dynafs.core.files import FileName
+from dynafs.core.files.name import check_key, common_prefix
 from dynafs.errors import NameInvalid
-from dynafs.files import FileName
-from dynafs.files.name import check_key, common_prefix
 
 pytestmark = pytest.mark.everyday
 

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from dynafs.core.files.layout import Layout, join_layouts
+from dynafs.core.files.manifest import PAGE_CHUNKS, plan_pages, split_ids
+from dynafs.core.files.ranges import RANGE_COUNT_MAX, parse_ranges
+from dynafs.core.wire.fragments import FragmentOrigin, quarters
 from dynafs.errors import RangeNotSatisfiable
-from dynafs.files.layout import Layout, join_layouts
-from dynafs.files.manifest import PAGE_CHUNKS, plan_pages, split_ids
-from dynafs.files.ranges import RANGE_COUNT_MAX, parse_ranges
-from dynafs.wire.fragments import FragmentOrigin, quarters
 
 pytestmark = pytest.mark.everyday
 

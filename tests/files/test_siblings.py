@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.causality import Stamp
-from dynafs.files import Record, Version, VersionKind
-from dynafs.files.version import EMPTY
+from dynafs.core.causality import Stamp
+from dynafs.core.files import Record, Version, VersionKind
+from dynafs.core.files.version import EMPTY
 
 pytestmark = pytest.mark.everyday
 

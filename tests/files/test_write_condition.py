@@ -2,10 +2,10 @@
 
 import pytest
 
-from dynafs.causality import Stamp
+from dynafs.core.causality import Stamp
+from dynafs.core.files import Version, VersionKind
+from dynafs.core.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.errors import RequestInvalid
-from dynafs.files import Version, VersionKind
-from dynafs.files.write_condition import IF_ABSENT, WriteCondition
 
 pytestmark = pytest.mark.everyday
 

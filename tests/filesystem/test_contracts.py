@@ -9,8 +9,8 @@ import fsspec
 import pytest
 from fsspec.asyn import sync
 
-from dynafs.gateway import BodyInfo, Write
-from dynafs.gateway.files import FileGateway
+from dynafs.objects.gateway import BodyInfo, Write
+from dynafs.objects.gateway.files import FileGateway
 from tests.support.fsspec_coroutines import mv_file
 
 pytestmark = pytest.mark.everyday

@@ -10,7 +10,7 @@ from aiohttp import ClientSession, FormData
 
 from dynafs.http.access import audit
 from dynafs.http.access.refusals import ADDRESSES_MAX, RefusalCount
-from dynafs.observe import metrics
+from dynafs.local.observe import metrics
 from tests.http.clocks import stop_clock
 from tests.support.waiting import WAIT_S_MAX, until, until_equal
 

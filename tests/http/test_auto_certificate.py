@@ -8,12 +8,12 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.hashes import SHA256
 
-from dynafs.certificates.authority import KeyPair
-from dynafs.certificates.stored import AutoCertificate, authority_in
 from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.errors import StoreRefused
 from dynafs.http.connections import certificate
-from dynafs.observe import metrics
+from dynafs.local.certificates.authority import KeyPair
+from dynafs.local.certificates.stored import AutoCertificate, authority_in
+from dynafs.local.observe import metrics
 from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port
 

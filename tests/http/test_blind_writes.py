@@ -3,7 +3,7 @@
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.observe import metrics
+from dynafs.local.observe import metrics
 from tests.support.waiting import until
 
 
@@ -42,7 +42,7 @@ async def test_writes_take_one_round_while_all_owners_are_up(make_cluster, sessi
 async def test_overwrite_takes_two_rounds_while_its_file_is_busy(
     cluster, session, monkeypatch, busy_ms, rounds
 ) -> None:
-    monkeypatch.setattr("dynafs.coordinator.blind_write.BUSY_FILE_MS", busy_ms)
+    monkeypatch.setattr("dynafs.cluster.coordinator.blind_write.BUSY_FILE_MS", busy_ms)
     await put(session, cluster.file_url("demo/f"), b"first")
     before = writes(rounds)
     await put(session, cluster.file_url("demo/f"), b"second")

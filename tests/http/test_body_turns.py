@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from dynafs.admission.tickets import Ticket
+from dynafs.cluster.admission.tickets import Ticket
 
 pytestmark = pytest.mark.everyday
 

@@ -8,11 +8,11 @@ import pytest
 from aiohttp import ClientSession
 from yarl import URL
 
-from dynafs.access import Right
-from dynafs.access.rights import BUCKET_RIGHTS
-from dynafs.catalog.access_keys import LIFETIME_S
+from dynafs.core.access import Right
+from dynafs.core.access.rights import BUCKET_RIGHTS
 from dynafs.http.access import audit
 from dynafs.http.native.route_table import ROUTES
+from dynafs.objects.catalog.access_keys import LIFETIME_S
 from tests.support.waiting import until, until_equal
 
 TOKEN = "a-token-of-good-length"

@@ -6,7 +6,7 @@ import time
 import pytest
 import uvloop
 
-from dynafs.threads import sockets
+from dynafs.local.threads import sockets
 from tests.http.test_large_bodies import DATA, DECOY, LOOPS, MIB, Connection, moved, request, with_nodes
 from tests.support.stored_files import flip
 

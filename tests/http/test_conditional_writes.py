@@ -7,9 +7,9 @@ import pytest
 from aiohttp import ClientSession
 
 from dynafs.client import DynafsClient
+from dynafs.core.files import FileName
 from dynafs.errors import ServerRefused
-from dynafs.files import FileName
-from dynafs.storage.index.stored import stored_record
+from dynafs.local.storage.index.stored import stored_record
 from tests.support.local_cluster import shares_cluster
 
 CREATE = {"If-None-Match": "*"}

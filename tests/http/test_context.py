@@ -8,15 +8,15 @@ import msgspec
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.causality import Stamp
-from dynafs.coordinator.forwarding import SIBLINGS_MAX
-from dynafs.files import FileName, Record, Version, VersionKind
-from dynafs.files.version import etag_of
-from dynafs.replica import actors
-from dynafs.ring import file_hash
-from dynafs.wire.messages.records import ReadRecord
-from dynafs.wire.records import decode_context, decode_record, encode_record
-from dynafs.wire.segments import chunk_id_of
+from dynafs.cluster.coordinator.forwarding import SIBLINGS_MAX
+from dynafs.cluster.replica import actors
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName, Record, Version, VersionKind
+from dynafs.core.files.version import etag_of
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.messages.records import ReadRecord
+from dynafs.core.wire.records import decode_context, decode_record, encode_record
+from dynafs.core.wire.segments import chunk_id_of
 from tests.support.local_cluster import shares_cluster
 from tests.support.waiting import until
 

@@ -18,12 +18,12 @@ import pytest
 from aiohttp import FormData
 from yarl import URL
 
-from dynafs.access import AccessKey
-from dynafs.access.session import Terms
-from dynafs.access.signature_v4 import ALGORITHM, DATE_FORMAT, sign, signing_key
-from dynafs.catalog.access_keys import LIFETIME_S
+from dynafs.core.access import AccessKey
+from dynafs.core.access.session import Terms
+from dynafs.core.access.signature_v4 import ALGORITHM, DATE_FORMAT, sign, signing_key
 from dynafs.errors import Unauthorized
 from dynafs.http.access.callers import Callers
+from dynafs.objects.catalog.access_keys import LIFETIME_S
 from tests.support.clocks import let_time_pass
 from tests.support.ports import free_port
 from tests.support.versioned_world import run_with_bucket

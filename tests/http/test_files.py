@@ -12,7 +12,7 @@ from aiohttp import ClientSession, FormData
 from blake3 import blake3
 from yarl import URL
 
-from dynafs.contents.download import Download
+from dynafs.objects.contents.download import Download
 from tests.http.raw_http import ask
 from tests.support.local_cluster import LocalCluster, shares_cluster
 from tests.support.waiting import until_equal

@@ -19,9 +19,9 @@ import pytest
 import uvloop
 
 from dynafs.http.connections import intake
-from dynafs.storage.posix_disk import PosixFile
-from dynafs.threads import sockets
-from dynafs.threads.sockets import LentSocket
+from dynafs.local.storage.posix_disk import PosixFile
+from dynafs.local.threads import sockets
+from dynafs.local.threads.sockets import LentSocket
 from tests.support.local_cluster import LocalCluster
 from tests.support.stored_files import flip
 from tests.support.waiting import WAIT_S_MAX, until

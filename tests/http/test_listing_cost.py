@@ -5,10 +5,10 @@ from collections import Counter
 
 import pytest
 
-from dynafs.access import AccessKey
-from dynafs.causality import Stamp
-from dynafs.files import FileName, Record, Version, VersionKind
-from dynafs.wire.records import encode_record
+from dynafs.core.access import AccessKey
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName, Record, Version, VersionKind
+from dynafs.core.wire.records import encode_record
 from tests.support.ports import free_port
 from tools.bench.calls import SIGNER, Profiler
 
@@ -25,7 +25,7 @@ async def test_a_single_node_lists_a_full_page_in_one_round_with_few_calls(
     make_cluster, session, consistency, monkeypatch
 ):
     # The requests below come from two clients, but stand for one that is alone.
-    monkeypatch.setattr("dynafs.admission.scheduler.SHARED_S", 0)
+    monkeypatch.setattr("dynafs.cluster.admission.scheduler.SHARED_S", 0)
     cluster, profiler, s3 = make_cluster(count=1, n=1, r=1, w=1), Profiler(), f"127.0.0.1:{free_port()}"
 
     async def calls_of(url, entry):

@@ -10,10 +10,10 @@ from random import Random
 import aiohttp
 import pytest
 
-from dynafs.catalog.listing_slots import SLOTS, ListingSlots
+from dynafs.core.files import FileName
 from dynafs.errors import Overloaded
-from dynafs.files import FileName
-from dynafs.threads.pool import OWNER
+from dynafs.local.threads.pool import OWNER
+from dynafs.objects.catalog.listing_slots import SLOTS, ListingSlots
 from tests.http.test_listing_cost import record
 from tests.s3.conftest import TOKEN
 from tests.s3.test_both_paths import Node, request
@@ -24,8 +24,8 @@ from tools.bench.calls import Profiler
 
 @pytest.fixture
 async def node(tmp_path, monkeypatch):
-    monkeypatch.setattr("dynafs.catalog.listing_slots.SLOTS", 4)
-    monkeypatch.setattr("dynafs.admission.scheduler.SHARED_S", 1e9)
+    monkeypatch.setattr("dynafs.objects.catalog.listing_slots.SLOTS", 4)
+    monkeypatch.setattr("dynafs.cluster.admission.scheduler.SHARED_S", 1e9)
     await (node := Node(tmp_path)).start()
     yield node
     await node.cluster.stop()

@@ -5,10 +5,10 @@ import asyncio
 import pytest
 from aiohttp import ClientSession
 
+from dynafs.core.wire.handshake import WIRE_VERSION
+from dynafs.core.wire.messages.operations import ConfirmDate
 from dynafs.errors import PeerOutdated
 from dynafs.node import Node
-from dynafs.wire.handshake import WIRE_VERSION
-from dynafs.wire.messages.operations import ConfirmDate
 from tests.membership.test_introduction import newcomer
 from tests.support.local_cluster import LocalCluster
 from tests.support.waiting import until, until_equal

@@ -10,8 +10,8 @@ import pytest
 import uvloop
 
 from dynafs.http.connections.tls import handshake
+from dynafs.local.threads.sockets import arrived_bytes
 from dynafs.sim.environment.loop import run_virtually
-from dynafs.threads.sockets import arrived_bytes
 from tests.support.local_cluster import LocalCluster
 from tests.support.waiting import WAIT_S_MAX
 

@@ -10,11 +10,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dynafs.api.operating.ring_changes import RingChange
+from dynafs.core.ring.change import Change
+from dynafs.core.wire.messages.operations import LimitJob
 from dynafs.errors import PeerRefused, RequestInvalid
 from dynafs.http.bodies import json_body
 from dynafs.http.native.operating.changes import change_of
-from dynafs.ring.change import Change
-from dynafs.wire.messages.operations import LimitJob
 from tests.support.local_cluster import LocalCluster, shares_cluster
 
 STAGE, COMMIT = "/v1/ring/stage", "/v1/ring/commit"

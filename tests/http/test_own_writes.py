@@ -5,8 +5,8 @@ import asyncio
 from aiohttp import ClientSession
 
 from dynafs.client import DynafsClient
-from dynafs.files import FileName
-from dynafs.wire.session_token import SessionToken
+from dynafs.core.files import FileName
+from dynafs.core.wire.session_token import SessionToken
 from tests.support.waiting import until
 
 HEADER = "X-Dynafs-Session"

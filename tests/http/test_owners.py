@@ -4,9 +4,9 @@ import pytest
 from aiohttp import ClientSession
 
 from dynafs.api.headers import OWNERS
-from dynafs.files import FileName
+from dynafs.core.files import FileName
+from dynafs.core.ring import file_hash, partition_of
 from dynafs.http.native.operating.owners import is_for_client
-from dynafs.ring import file_hash, partition_of
 from tests.conftest import LocalCluster
 
 LARGE = bytes(200_000)

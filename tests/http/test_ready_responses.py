@@ -8,8 +8,8 @@ import re
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.files import FileName
-from dynafs.gateway import BodyInfo, Write
+from dynafs.core.files import FileName
+from dynafs.objects.gateway import BodyInfo, Write
 from tests.support.local_cluster import shares_cluster
 from tests.support.waiting import WAIT_S_MAX
 
@@ -126,7 +126,7 @@ async def test_stored_control_characters_reach_no_client(
 ) -> None:
     """A version whose fields could end a line, stored before nodes checked that: the connection ends without a
     response."""
-    monkeypatch.setattr("dynafs.replica.record_merge.check_record", lambda key, record: None)
+    monkeypatch.setattr("dynafs.cluster.replica.record_merge.check_record", lambda key, record: None)
     services = cluster.nodes["n1"].services
     write = Write(FileName(own_bucket, "x"), creates_bucket=True)
     await services.gateway.put(write, BodyInfo(8, metadata={"a": value}), b"contents")

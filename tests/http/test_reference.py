@@ -7,9 +7,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from dynafs.files.quota import Quota
-from dynafs.files.ranges import RANGE_COUNT_MAX
-from dynafs.files.version import HEADER_FIELDS
+from dynafs.core.files.quota import Quota
+from dynafs.core.files.ranges import RANGE_COUNT_MAX
+from dynafs.core.files.version import HEADER_FIELDS
 from dynafs.http.fields import DIGEST_FIELDS, SINGLE_FIELDS
 from dynafs.http.native.openapi import document
 from dynafs.http.native.route_table import LARGE, ROUTES

@@ -7,11 +7,11 @@ import pytest
 from aiohttp import ClientSession
 
 from dynafs.client import DynafsClient
+from dynafs.cluster.coordinator.commit import Committer
+from dynafs.cluster.jobs.job import Job
 from dynafs.config.time_limits import LONG_AGO_S
-from dynafs.contents.outcomes import KEPT_S
-from dynafs.coordinator.commit import Committer
 from dynafs.errors import WriteQuorumLost
-from dynafs.jobs.job import Job
+from dynafs.objects.contents.outcomes import KEPT_S
 from tests.cli.in_process import dynafs
 from tests.support.clocks import let_time_pass
 from tests.support.waiting import until

@@ -5,7 +5,7 @@ import pytest
 from dynafs.http.native.operation_names import NAMES, NOUNS
 from dynafs.http.native.route_table import ROUTES
 from dynafs.http.recording.redaction import redacted
-from dynafs.observe.bucket_traffic import BUCKETS_MAX, BucketTraffic
+from dynafs.local.observe.bucket_traffic import BUCKETS_MAX, BucketTraffic
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.everyday

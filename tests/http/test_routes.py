@@ -3,7 +3,7 @@
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.access import Right
+from dynafs.core.access import Right
 from dynafs.errors import RequestInvalid
 from dynafs.http.native.queries import ListingQuery, RateQuery
 from dynafs.http.native.route_table import ROUTES

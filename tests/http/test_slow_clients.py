@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from aiohttp import ClientSession, TCPConnector
 
-from dynafs.admission import reservation
+from dynafs.cluster.admission import reservation
 from dynafs.config import HttpSettings
 from dynafs.errors import BodyIncomplete, BodyTooSlow
 from dynafs.http.connections.pace import Pace
@@ -144,7 +144,7 @@ async def test_one_byte_uploads_do_not_stop_others(make_cluster) -> None:
 
 async def test_uploads_beyond_the_budget_wait_and_then_get_503(make_cluster, monkeypatch) -> None:
     """Bytes in flight have one limit; what does not fit gets the time to try again, and all is given back."""
-    monkeypatch.setattr("dynafs.contents.parking.CROWDED_PERCENT", 100)
+    monkeypatch.setattr("dynafs.objects.contents.parking.CROWDED_PERCENT", 100)
     # The first upload must not be cut off to make room.
     for name in ("LAG_S_MAX", "LAG_ABOVE_SHARE_S_MAX", "HOLD_S_MAX"):
         monkeypatch.setattr(reservation, name, WAIT_S_MAX)
@@ -166,7 +166,7 @@ async def test_uploads_beyond_the_budget_wait_and_then_get_503(make_cluster, mon
 
 async def test_stalled_upload_gives_way_to_another_address(make_cluster, monkeypatch) -> None:
     """A full budget of chunks that do not come to an end is cleared when another client needs it."""
-    monkeypatch.setattr("dynafs.contents.parking.CROWDED_PERCENT", 100)
+    monkeypatch.setattr("dynafs.objects.contents.parking.CROWDED_PERCENT", 100)
     cluster = make_cluster(limits={"upload_seat_bytes": 2 * MIB, "admission_timeout_s": WAIT_S_MAX}, http=PATIENT)
     await cluster.start()
     head = b"PUT /v1/files/d/%d HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 4000000\r\n\r\n"

@@ -16,7 +16,7 @@ from cryptography import x509
 from dynafs.cli.nodes.dev_certificate import CertificateFiles, prepare_certificate
 from dynafs.errors import ConfigError
 from dynafs.http.connections.certificate import LOOK_INTERVAL_S, ServerCertificate
-from dynafs.threads.sockets import arrived_bytes
+from dynafs.local.threads.sockets import arrived_bytes
 from tests.http.clocks import skip_ahead
 from tests.http.test_new_connections import client_hello
 from tests.support.ports import free_port

@@ -12,11 +12,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 from multidict import CIMultiDict
 
-from dynafs.causality import Stamp
-from dynafs.causality.stamp import hybrid_time
 from dynafs.client import DynafsClient
+from dynafs.core.causality import Stamp
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.core.files import Version, VersionKind
 from dynafs.errors import NotSupported, RequestInvalid
-from dynafs.files import Version, VersionKind
 from dynafs.http.fields import check_single, check_write_fields
 from dynafs.http.responses import version_headers
 from dynafs.http.upload_headers import metadata_of

@@ -8,14 +8,14 @@ import pytest
 from aiohttp import ClientSession
 
 from dynafs.client import DynafsClient
-from dynafs.contents import chunker
-from dynafs.contents.chunker import BodyInfo
-from dynafs.files import FileName
+from dynafs.core.files import FileName
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.http.download import whole
-from dynafs.multipart import joining
-from dynafs.multipart.upload_records import LIFETIME_S
-from dynafs.storage.index.stored import stored_record
-from dynafs.wire.segments import chunk_id_of
+from dynafs.local.storage.index.stored import stored_record
+from dynafs.objects.contents import chunker
+from dynafs.objects.contents.chunker import BodyInfo
+from dynafs.objects.multipart import joining
+from dynafs.objects.multipart.upload_records import LIFETIME_S
 from tests.support.clocks import let_time_pass
 from tests.support.local_cluster import shares_cluster
 from tests.support.waiting import until

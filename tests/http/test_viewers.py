@@ -9,13 +9,13 @@ from http.client import HTTPResponse
 
 import pytest
 
-from dynafs.admission.tickets import Ticket
-from dynafs.contents.files import FileReader
-from dynafs.coordinator.stripes.read import StripeReader
-from dynafs.files import FileName
+from dynafs.cluster.admission.tickets import Ticket
+from dynafs.cluster.coordinator.stripes.read import StripeReader
+from dynafs.core.files import FileName
+from dynafs.core.ring.fragments import fragment_id
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.http.connections import reading_watch
-from dynafs.ring.fragments import fragment_id
-from dynafs.wire.segments import chunk_id_of
+from dynafs.objects.contents.files import FileReader
 from tests.http.test_listing_cost import record
 from tests.support.coding import pieces, turn_code_on
 from tests.support.compression import text
@@ -177,7 +177,7 @@ async def test_small_reads_without_a_holder_decode_a_chunk_once(
     await cluster.stop(holder)
     url = cluster.file_url("demo/film", next(one for one in cluster.names if one != holder))
     await until(lambda: not any(one.services.cluster.is_up(holder) for one in cluster.nodes.values()))
-    monkeypatch.setattr("dynafs.coordinator.stripes.decoded.KEPT_BYTES_MAX", 0)
+    monkeypatch.setattr("dynafs.cluster.coordinator.stripes.decoded.KEPT_BYTES_MAX", 0)
     monkeypatch.setattr(StripeReader, "decode", lambda *arguments: decodings.append(1) or decode(*arguments))
     if is_parity_wrong:
         read_wrong_parity(monkeypatch)

@@ -7,9 +7,9 @@ import random
 import pytest
 
 from dynafs.api.operating.jobs import JobStatus
+from dynafs.cluster.jobs.job import Job
 from dynafs.errors import StoreFailed
-from dynafs.jobs.job import Job
-from dynafs.observe import metrics
+from dynafs.local.observe import metrics
 from dynafs.sim.environment.clock import SimClock
 from dynafs.sim.environment.loop import run_virtually
 

@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from dynafs.jobs.loop_wait import LoopWait
-from dynafs.jobs.throttle import Throttle
+from dynafs.cluster.jobs.loop_wait import LoopWait
+from dynafs.cluster.jobs.throttle import Throttle
 from dynafs.sim.environment.loop import run_virtually
 
 pytestmark = pytest.mark.everyday

@@ -3,8 +3,8 @@
 import asyncio
 import random
 
-from dynafs.jobs.job import Job, JobStatus
-from dynafs.jobs.throttle import SHARE_MIN, Throttle
+from dynafs.cluster.jobs.job import Job, JobStatus
+from dynafs.cluster.jobs.throttle import SHARE_MIN, Throttle
 from dynafs.sim.environment.clock import SimClock
 from dynafs.sim.environment.loop import run_virtually
 

@@ -10,7 +10,7 @@ import msgspec
 
 from dynafs.background.expiry.pauses import START_HOLD_S
 from dynafs.config import HealingSettings
-from dynafs.files import FileName
+from dynafs.core.files import FileName
 from dynafs.sim.aging import set_rules
 from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions

@@ -6,10 +6,10 @@ from itertools import pairwise
 
 import pytest
 
+from dynafs.cluster.jobs.budget import Budget
+from dynafs.cluster.jobs.job import JobRegistry
+from dynafs.cluster.jobs.throttle import Throttle
 from dynafs.config import HealingSettings
-from dynafs.jobs.budget import Budget
-from dynafs.jobs.job import JobRegistry
-from dynafs.jobs.throttle import Throttle
 from dynafs.sim.environment.clock import SimClock
 from dynafs.sim.environment.loop import run_virtually
 

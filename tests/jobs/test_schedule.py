@@ -5,16 +5,16 @@ import random
 
 import pytest
 
+from dynafs.cluster.jobs.job import JobRegistry
+from dynafs.cluster.jobs.logbook import LOGBOOK_FACT, Logbook
+from dynafs.cluster.jobs.throttle import Throttle
 from dynafs.config import StorageSettings
 from dynafs.errors import StoreFailed
-from dynafs.jobs.job import JobRegistry
-from dynafs.jobs.logbook import LOGBOOK_FACT, Logbook
-from dynafs.jobs.throttle import Throttle
+from dynafs.local.storage import LocalStore
 from dynafs.sim.environment.clock import EPOCH_MS, SimClock
 from dynafs.sim.environment.disk import DiskConditions, SimDisk
 from dynafs.sim.environment.loop import Life, run_virtually
 from dynafs.sim.environment.medium import Platter
-from dynafs.storage import LocalStore
 
 pytestmark = pytest.mark.everyday
 

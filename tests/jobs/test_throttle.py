@@ -5,7 +5,7 @@ import statistics
 
 import pytest
 
-from dynafs.jobs.throttle import ADJUST_INTERVAL_S, QUIET_S, SHARE_MIN, Throttle
+from dynafs.cluster.jobs.throttle import ADJUST_INTERVAL_S, QUIET_S, SHARE_MIN, Throttle
 
 
 def test_throttle_slows_jobs_while_requests_take_longer_than_without_them() -> None:

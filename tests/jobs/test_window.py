@@ -6,10 +6,10 @@ import random
 import pytest
 
 from dynafs.background.anti_entropy.tree_comparison import LISTING_BYTES
+from dynafs.cluster.jobs.cluster_throttle import REPAIR_SHARE_MIN
+from dynafs.cluster.jobs.job import Job, JobStatus
+from dynafs.cluster.jobs.window import WINDOW_BYTES_MAX, Move, Window
 from dynafs.errors import PeerTimeout
-from dynafs.jobs.cluster_throttle import REPAIR_SHARE_MIN
-from dynafs.jobs.job import Job, JobStatus
-from dynafs.jobs.window import WINDOW_BYTES_MAX, Move, Window
 from dynafs.sim.environment.clock import SimClock
 from dynafs.sim.environment.loop import run_virtually
 

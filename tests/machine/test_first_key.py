@@ -12,7 +12,7 @@ from tests.support.waiting import until_equal
 SLOW_KEYS = """
 import asyncio, os, sys
 if "serve" in sys.orig_argv:
-    from dynafs.catalog.access_keys import AccessKeys
+    from dynafs.objects.catalog.access_keys import AccessKeys
     store = AccessKeys.store
     async def later(*words):
         while not os.path.exists({gate!r}):

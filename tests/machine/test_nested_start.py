@@ -2,7 +2,7 @@
 
 import pytest
 
-from dynafs.storage.directory import DataDirectory
+from dynafs.local.storage.directory import DataDirectory
 from tests.support.commands import start_command
 from tests.support.waiting import until
 

@@ -3,7 +3,7 @@
 import pytest
 
 from dynafs.errors import StoreRefused
-from dynafs.storage.other_stores import check_no_other_store
+from dynafs.local.storage.other_stores import check_no_other_store
 from tests.machine.test_obstacles import BODY, read, start, store
 from tests.support.commands import start_command
 from tests.support.waiting import until

@@ -25,8 +25,8 @@ pytestmark = pytest.mark.skipif(
 #: Makes the calls that depend on the size of the data or on the state of the page cache.
 ADVICE = """
 import os, sys
-from dynafs.storage import page_cache
-from dynafs.storage.cached_read import read_cached
+from dynafs.local.storage import page_cache
+from dynafs.local.storage.cached_read import read_cached
 fd = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
 os.write(fd, bytes(100_000))
 page_cache.start_writeback(fd)

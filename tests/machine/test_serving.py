@@ -7,7 +7,7 @@ import signal
 import sys
 
 from dynafs.cli.operating.census import take_census
-from dynafs.storage.directory import is_in_use
+from dynafs.local.storage.directory import is_in_use
 from tests.s3.conftest import S3Client
 from tests.support.commands import ROOT
 from tests.support.machines import check_files, data_options, write_files

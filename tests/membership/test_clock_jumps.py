@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from dynafs.membership.clock_jumps import ClockJumps
+from dynafs.cluster.membership.clock_jumps import ClockJumps
 from dynafs.sim.environment.clock import EPOCH_MS, SimClock
 
 pytestmark = pytest.mark.everyday

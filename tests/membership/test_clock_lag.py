@@ -2,7 +2,7 @@
 
 import asyncio
 
-from dynafs.membership.clock_lag import REUSED_S, ClockLag
+from dynafs.cluster.membership.clock_lag import REUSED_S, ClockLag
 from tests.support.versioned_world import with_bucket
 
 

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from dynafs.membership.stored_ring import read_ring_file
+from dynafs.cluster.membership.stored_ring import read_ring_file
 from tests.support.waiting import until
 
 HOSTS = {"a": "10.8.0.1", "b": "10.8.0.2"}

@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from dynafs.membership.ring_register import SILENCE_FACT
+from dynafs.cluster.membership.ring_register import SILENCE_FACT
 from tests.support.lost_nodes import assert_not_serving, change_ring, request, trust_as_advised, wait_for
 from tests.support.returning_nodes import PATIENT, shorten_wait_after_loss, until_records_agree
 from tests.support.waiting import until

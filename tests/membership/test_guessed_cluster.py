@@ -248,7 +248,7 @@ async def test_waiting_newcomer_that_misses_a_ring_change_splits_nothing(make_cl
 
 async def test_advertised_address_does_not_hide_that_a_founder_was_never_met(make_cluster, monkeypatch):
     # So a proposal from before the founding would still be retried when the nodes begin to vote.
-    monkeypatch.setattr("dynafs.membership.ring_consensus.ATTEMPTS_MAX", 200)
+    monkeypatch.setattr("dynafs.cluster.membership.ring_consensus.ATTEMPTS_MAX", 200)
     cluster = make_cluster(timeouts=QUICK)
     for name in ("n1", "n2"):
         await cluster.launch(name, node={"advertise": f"localhost:{cluster.peer_ports[name]}"})

@@ -7,18 +7,18 @@ import msgspec
 import pytest
 from aiohttp import ClientSession
 
+from dynafs.cluster.membership.discovery import checked_introduction
+from dynafs.cluster.membership.gossip import Gossip, GossipObserver, NodeInfo
 from dynafs.config import TimeoutSettings
+from dynafs.core.wire.handshake import WIRE_VERSION, Hello
+from dynafs.core.wire.messages.message import Stored
+from dynafs.core.wire.messages.ring import AskIntroduction, Introduction
 from dynafs.errors import GossipFailed, PeerError, PeerUnreachable, RemoteProtocolError
-from dynafs.membership.discovery import checked_introduction
-from dynafs.membership.gossip import Gossip, GossipObserver, NodeInfo
+from dynafs.local.peers.asking import ask_at
+from dynafs.local.peers.credentials import Credentials
+from dynafs.local.ports import Answer
 from dynafs.node import Node
-from dynafs.peers.asking import ask_at
-from dynafs.peers.credentials import Credentials
-from dynafs.ports import Answer
 from dynafs.system import SystemClock
-from dynafs.wire.handshake import WIRE_VERSION, Hello
-from dynafs.wire.messages.message import Stored
-from dynafs.wire.messages.ring import AskIntroduction, Introduction
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.lost_nodes import change_ring, run, wait_for
 from tests.support.ports import free_port

@@ -4,13 +4,13 @@ import asyncio
 
 import pytest
 
+from dynafs.cluster.membership import RingConsensus
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.plan import make_plan
+from dynafs.core.ring.transition import RingState, Step
+from dynafs.core.wire.messages.ring import AcceptRing, LearnRing, PrepareRing, ReadRing
+from dynafs.core.wire.ring import decode_ring_state, encode_ring_state
 from dynafs.errors import PeerRefused, PeerTimeout, RingChanged, RingUndecided
-from dynafs.membership import RingConsensus
-from dynafs.ring.change import Change
-from dynafs.ring.plan import make_plan
-from dynafs.ring.transition import RingState, Step
-from dynafs.wire.messages.ring import AcceptRing, LearnRing, PrepareRing, ReadRing
-from dynafs.wire.ring import decode_ring_state, encode_ring_state
 from tests.support.waiting import until
 
 

@@ -13,10 +13,10 @@ from contextlib import asynccontextmanager, closing, suppress
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
-from dynafs.access import AccessKey
-from dynafs.access.key import ANONYMOUS_ID
 from dynafs.cli.nodes.dev_certificate import prepare_certificate
-from dynafs.observe import metrics
+from dynafs.core.access import AccessKey
+from dynafs.core.access.key import ANONYMOUS_ID
+from dynafs.local.observe import metrics
 from tests.memory.buffers import no_buffer_survives
 from tests.support.encryption import ENCRYPTION
 from tests.support.local_cluster import LocalCluster

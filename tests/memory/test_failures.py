@@ -10,7 +10,7 @@ from functools import partial
 
 import pytest
 
-from dynafs.threads.pool import COMPUTING
+from dynafs.local.threads.pool import COMPUTING
 from tests.memory.bad_links import BadLinks
 from tests.memory.buffers import no_buffer_survives
 from tests.memory.scene import (

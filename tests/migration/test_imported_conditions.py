@@ -5,10 +5,10 @@
 
 import pytest
 
-from dynafs.access import Action
-from dynafs.access.policy import context_of
-from dynafs.access.policy.evaluation import evaluate
-from dynafs.access.policy.request import Request
+from dynafs.core.access import Action
+from dynafs.core.access.policy import context_of
+from dynafs.core.access.policy.evaluation import evaluate
+from dynafs.core.access.policy.request import Request
 from tests.migration.test_imported_rights import ALL, imported, statement
 
 pytestmark = pytest.mark.everyday

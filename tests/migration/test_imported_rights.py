@@ -6,13 +6,13 @@ from itertools import product
 
 import pytest
 
-from dynafs.access import AccessKey, Action
-from dynafs.access.policy import actions_named, context_of
-from dynafs.access.policy.evaluation import evaluate
-from dynafs.access.policy.request import Request
 from dynafs.cli.minio.archive import read_archive
 from dynafs.cli.minio.intersection import common_patterns
 from dynafs.cli.minio.keys import KeyImport
+from dynafs.core.access import AccessKey, Action
+from dynafs.core.access.policy import actions_named, context_of
+from dynafs.core.access.policy.evaluation import evaluate
+from dynafs.core.access.policy.request import Request
 from tests.migration.exports import changed
 
 pytestmark = pytest.mark.everyday

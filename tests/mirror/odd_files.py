@@ -12,7 +12,7 @@ from tempfile import TemporaryDirectory
 from typing import NamedTuple
 from urllib.parse import quote, urlencode
 
-from dynafs.files.version import HEADER_FIELDS
+from dynafs.core.files.version import HEADER_FIELDS
 from tests.cli.in_process import dynafs
 from tests.http.raw_http import ask
 from tests.s3.raw_requests import Raw, signed

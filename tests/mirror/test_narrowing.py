@@ -6,12 +6,12 @@ from itertools import product
 
 import pytest
 
-from dynafs.access.actions import Action
-from dynafs.access.key import new_anonymous_key
-from dynafs.access.policy import context_of, parse_policy
-from dynafs.access.policy.bucket_rules import BucketRules
-from dynafs.access.policy.evaluation import evaluate
-from dynafs.access.policy.request import Request
+from dynafs.core.access.actions import Action
+from dynafs.core.access.key import new_anonymous_key
+from dynafs.core.access.policy import context_of, parse_policy
+from dynafs.core.access.policy.bucket_rules import BucketRules
+from dynafs.core.access.policy.evaluation import evaluate
+from dynafs.core.access.policy.request import Request
 from dynafs.mirror.settings.access import Access, shows_more
 from dynafs.mirror.settings.narrowing import narrowed
 from tests.support.mirror.step_limit import limit_steps

@@ -4,8 +4,8 @@ import asyncio
 
 from aiohttp import web
 
-from dynafs.access import AccessKey
 from dynafs.client import DynafsClient
+from dynafs.core.access import AccessKey
 from tests.contract.receiver import receiver
 from tests.mirror.sites import changes, link, mirror
 from tests.mirror.test_settings import notes

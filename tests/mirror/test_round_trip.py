@@ -7,7 +7,7 @@ from urllib.parse import unquote
 
 import pytest
 
-from dynafs.files.version import HEADER_FIELDS
+from dynafs.core.files.version import HEADER_FIELDS
 from tests.mirror.odd_files import PATHS, WAYS, Bucket, File, put_tags, random_path, random_tags
 from tests.mirror.sites import changes, mirror
 

@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 import pytest
 from aiohttp import web
 
-from dynafs.files.lifecycle import RULES_MAX
+from dynafs.core.files.lifecycle import RULES_MAX
 from dynafs.mirror.ledger import Ledger
 from tests.mirror.sites import changes, link, mirror
 from tests.mirror.test_command import DEFAULT_LOCK, EXPIRY, TAGS, policy

@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 import pytest
 from aiohttp import web
 
-from dynafs.gateway.public import PublicGateway
+from dynafs.objects.gateway.public import PublicGateway
 from tests.mirror.sites import changes, link, mirror
 from tests.mirror.test_file_acls import after_the_listing, services, with_acls
 from tests.mirror.test_protection import anonymous

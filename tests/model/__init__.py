@@ -32,7 +32,7 @@ Blind writes in one round, if R = W = the smallest majority of an odd number of 
 10. W acks: done. W times NEWER: the version is dead; write again in two rounds. Anything else: rule 2 decides, and
     "just before that blind write" may not be said of a stamp made without asking R owners.
 
-When the ring changes (`dynafs.ring.transition`):
+When the ring changes (`dynafs.core.ring.transition`):
 
 11. Writes need W owners of the old ring and W of the new one, until every read quorum of the new owners has pulled from
     a write quorum of the old ones, and too few old owners for a read have not learned of that. Writes take two rounds

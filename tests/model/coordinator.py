@@ -4,8 +4,8 @@ from collections.abc import Callable, Generator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from dynafs.causality import Stamp
-from dynafs.causality.lineage import Effect, Lineage, lineage_above
+from dynafs.core.causality import Stamp
+from dynafs.core.causality.lineage import Effect, Lineage, lineage_above
 from tests.model.owner import ZERO, Held, Kind, Message, Owner, Refusal, Version, planted
 from tests.model.ring import Replies
 

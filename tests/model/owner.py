@@ -3,8 +3,8 @@
 from enum import Enum
 from typing import NamedTuple
 
-from dynafs.causality import Stamp
-from dynafs.causality.lineage import Lineage
+from dynafs.core.causality import Stamp
+from dynafs.core.causality.lineage import Lineage
 
 ZERO = Stamp(0, "")
 

@@ -1,4 +1,4 @@
-"""The ring of a run: which nodes own the file, and a change of them in the steps of `dynafs.ring.transition`."""
+"""The ring of a run: which nodes own the file, and a change of them in the steps of `dynafs.core.ring.transition`."""
 
 import random
 from collections.abc import Callable, Iterable, Sequence

@@ -6,14 +6,14 @@ import random
 import msgspec
 import pytest
 
-from dynafs.contents.chunker import BodyInfo, UploadPlan
-from dynafs.contents.publish import WriteTarget
+from dynafs.core.files import FileName, Version
 from dynafs.errors import PartInvalid, PartOrderInvalid, PartsIncomplete, PartTooSmall
-from dynafs.files import FileName, Version
 from dynafs.http.download import whole
-from dynafs.multipart.open_uploads import OpenUpload
-from dynafs.multipart.part_choice import Completion, WantedPart
-from dynafs.multipart.upload_records import UploadSession
+from dynafs.objects.contents.chunker import BodyInfo, UploadPlan
+from dynafs.objects.contents.publish import WriteTarget
+from dynafs.objects.multipart.open_uploads import OpenUpload
+from dynafs.objects.multipart.part_choice import Completion, WantedPart
+from dynafs.objects.multipart.upload_records import UploadSession
 from dynafs.services import Services
 from tests.support.local_cluster import shares_cluster
 

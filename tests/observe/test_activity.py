@@ -2,8 +2,8 @@
 
 import pytest
 
-from dynafs.observe.activity import INTERVALS_MAX, ActivityLog, quantile_ms
-from dynafs.observe.metrics import LATENCY_BOUNDS_S, HttpRequests
+from dynafs.local.observe.activity import INTERVALS_MAX, ActivityLog, quantile_ms
+from dynafs.local.observe.metrics import LATENCY_BOUNDS_S, HttpRequests
 
 pytestmark = pytest.mark.everyday
 

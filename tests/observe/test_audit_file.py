@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from dynafs.observe import audit_file
-from dynafs.observe.audit_file import AuditFile
+from dynafs.local.observe import audit_file
+from dynafs.local.observe.audit_file import AuditFile
 from tests.support.waiting import until
 
 

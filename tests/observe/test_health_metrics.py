@@ -69,7 +69,7 @@ async def test_filling_and_removed_disk(make_cluster, session):
 
 def test_logged_exceptions_are_counted():
     program = """
-from dynafs.observe import events, metrics, supervision
+from dynafs.local.observe import events, metrics, supervision
 events.configure_logs("error", "json")
 events.get_logger().error("store.failed")
 supervision.report_failure("task", ValueError())

@@ -6,8 +6,8 @@ import sys
 
 SCRIPT = """
 import asyncio, logging, sys, warnings
-from dynafs.membership.gossip import route_logs
-from dynafs.observe.events import configure_logs, get_logger
+from dynafs.cluster.membership.gossip import route_logs
+from dynafs.local.observe.events import configure_logs, get_logger
 configure_logs("info", "json", node="n1")
 route_logs()
 warnings.warn("a library is\\nunhappy", RuntimeWarning)

@@ -4,7 +4,7 @@ import pytest
 from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.parser import text_string_to_metric_families
 
-from dynafs.observe.metrics import HttpRequests
+from dynafs.local.observe.metrics import HttpRequests
 
 pytestmark = pytest.mark.everyday
 

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.observe.pace import EventPace
+from dynafs.local.observe.pace import EventPace
 
 pytestmark = pytest.mark.everyday
 

@@ -6,10 +6,10 @@ import itertools
 import pytest
 import structlog
 
+from dynafs.cluster.jobs.tasks import BoundedTasks
 from dynafs.errors import OutcomeUnknown
-from dynafs.jobs.tasks import BoundedTasks
-from dynafs.observe import metrics
-from dynafs.observe.supervision import RESTART_S_MAX, on_loop_failure, reporting, supervised
+from dynafs.local.observe import metrics
+from dynafs.local.observe.supervision import RESTART_S_MAX, on_loop_failure, reporting, supervised
 from dynafs.sim.environment.loop import run_virtually
 
 pytestmark = pytest.mark.everyday

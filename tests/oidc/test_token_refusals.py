@@ -7,7 +7,7 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 from joserfc import jwk, jwt
 
-from dynafs.access.provider import Provider
+from dynafs.core.access.provider import Provider
 from dynafs.errors import Unauthorized
 from dynafs.http.oidc.login_attempt import LoginAttempt, new_seed
 from dynafs.http.oidc.provider_client import ProviderClient

@@ -43,7 +43,7 @@ async def test_files_are_marked_and_only_readable_ones_are_offered(nodes, token,
 
 
 async def test_settings_show_and_change_the_default(nodes, token, open_page, expect, monkeypatch):
-    monkeypatch.setattr("dynafs.catalog.bucket_settings.LIFETIME_S", 0.1)
+    monkeypatch.setattr("dynafs.objects.catalog.bucket_settings.LIFETIME_S", 0.1)
     async with DynafsClient(nodes.url(), token) as client:
         await client.put("demo", "plain.txt", b"plain")
         page = await open_page("/ui/buckets/demo", expected=("status of 501",))

@@ -5,7 +5,7 @@ import socket
 import pytest
 import pytest_asyncio
 
-from dynafs.storage.directory import DataDirectory
+from dynafs.local.storage.directory import DataDirectory
 from tests.support.lost_nodes import change_ring
 from tests.support.processes import PatientCluster
 

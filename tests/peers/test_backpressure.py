@@ -5,13 +5,13 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from dynafs.peers.serving import SERVED_MAX
-from dynafs.ports import Answer
-from dynafs.wire.frames import FrameKind
-from dynafs.wire.messages.chunks import ReadChunk, StoreChunk
-from dynafs.wire.messages.codec import encode_message
-from dynafs.wire.messages.message import Stored
-from dynafs.wire.messages.records import ReadRecord, RecordReply
+from dynafs.core.wire.frames import FrameKind
+from dynafs.core.wire.messages.chunks import ReadChunk, StoreChunk
+from dynafs.core.wire.messages.codec import encode_message
+from dynafs.core.wire.messages.message import Stored
+from dynafs.core.wire.messages.records import ReadRecord, RecordReply
+from dynafs.local.peers.serving import SERVED_MAX
+from dynafs.local.ports import Answer
 from tests.support.pairs import BIG, SealedPair, TcpPair
 from tests.support.waiting import WAIT_S_MAX, until
 

@@ -6,11 +6,11 @@ from collections.abc import AsyncIterator
 
 import pytest
 
+from dynafs.core.wire.messages.chunks import ReadChunk, StoreChunk
+from dynafs.core.wire.messages.message import Stored
+from dynafs.core.wire.messages.records import ReadRecord, RecordReply
 from dynafs.errors import PeerUnreachable
-from dynafs.ports import Answer
-from dynafs.wire.messages.chunks import ReadChunk, StoreChunk
-from dynafs.wire.messages.message import Stored
-from dynafs.wire.messages.records import ReadRecord, RecordReply
+from dynafs.local.ports import Answer
 from tests.support.pairs import BIG
 from tests.support.pairs import SealedPair as Pair
 from tests.support.waiting import WAIT_S_MAX, until, until_equal

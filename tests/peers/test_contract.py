@@ -5,13 +5,13 @@ from collections.abc import AsyncIterator
 
 import pytest
 
+from dynafs.core.wire.frames import BODY_SIZE_BYTES_MAX, HEAD_SIZE_BYTES_MAX
+from dynafs.core.wire.messages.chunks import ChunkReply, ReadChunk, StatChunks, StoreChunk
+from dynafs.core.wire.messages.message import Stored
+from dynafs.core.wire.messages.records import ReadRecord, RecordReply, ScannedRecords, ScanRecords
+from dynafs.core.wire.messages.trees import CompareRecords, Differing
 from dynafs.errors import PeerOverloaded, PeerRefused, PeerTimeout, PeerUnreachable, RequestTooLarge
-from dynafs.ports import Answer
-from dynafs.wire.frames import BODY_SIZE_BYTES_MAX, HEAD_SIZE_BYTES_MAX
-from dynafs.wire.messages.chunks import ChunkReply, ReadChunk, StatChunks, StoreChunk
-from dynafs.wire.messages.message import Stored
-from dynafs.wire.messages.records import ReadRecord, RecordReply, ScannedRecords, ScanRecords
-from dynafs.wire.messages.trees import CompareRecords, Differing
+from dynafs.local.ports import Answer
 from tests.support.pairs import BIG, IMPATIENT, SealedPair, SimPair, TcpPair
 from tests.support.waiting import WAIT_S_MAX
 

@@ -6,12 +6,12 @@ from collections.abc import AsyncIterator
 import pytest
 import uvloop
 
+from dynafs.core.wire.messages.chunks import StoreChunk
+from dynafs.core.wire.messages.message import Stored
+from dynafs.core.wire.messages.records import ReadRecord, RecordReply
 from dynafs.errors import PeerUnreachable
-from dynafs.peers.caller import CallerConnection
-from dynafs.ports import Answer
-from dynafs.wire.messages.chunks import StoreChunk
-from dynafs.wire.messages.message import Stored
-from dynafs.wire.messages.records import ReadRecord, RecordReply
+from dynafs.local.peers.caller import CallerConnection
+from dynafs.local.ports import Answer
 from tests.support.pairs import SealedPair as Pair
 from tests.support.waiting import until
 

@@ -6,10 +6,10 @@ import pytest
 
 from dynafs.admin.status.link_problems import duplicate_problem
 from dynafs.config import TimeoutSettings
+from dynafs.core.wire.handshake import WIRE_VERSION, Hello
 from dynafs.errors import RemoteProtocolError
-from dynafs.peers.connection import FramedConnection
-from dynafs.peers.duplicates import STARTED_TWICE, Duplicates, address_checksum
-from dynafs.wire.handshake import WIRE_VERSION, Hello
+from dynafs.local.peers.connection import FramedConnection
+from dynafs.local.peers.duplicates import STARTED_TWICE, Duplicates, address_checksum
 
 pytestmark = pytest.mark.everyday
 

@@ -6,16 +6,16 @@ import random
 import msgspec
 import pytest
 
+from dynafs.core.wire.frames import BODY_SIZE_BYTES_MAX, RECEIPT_MODULUS, Frame, FrameKind
+from dynafs.core.wire.messages.chunks import ChunkReply, ReadChunk, StoreChunk
+from dynafs.core.wire.messages.message import Stored
+from dynafs.core.wire.messages.records import ReadRecord
 from dynafs.errors import RemoteProtocolError
-from dynafs.peers.inbox import UNFINISHED_MAX, Inbox
-from dynafs.peers.outbox import Outbox, Outgoing
-from dynafs.peers.send_window import WINDOW_BYTES_MAX
-from dynafs.peers.serving import FETCHES_MAX, SERVED_MAX
-from dynafs.ports import Answer
-from dynafs.wire.frames import BODY_SIZE_BYTES_MAX, RECEIPT_MODULUS, Frame, FrameKind
-from dynafs.wire.messages.chunks import ChunkReply, ReadChunk, StoreChunk
-from dynafs.wire.messages.message import Stored
-from dynafs.wire.messages.records import ReadRecord
+from dynafs.local.peers.inbox import UNFINISHED_MAX, Inbox
+from dynafs.local.peers.outbox import Outbox, Outgoing
+from dynafs.local.peers.send_window import WINDOW_BYTES_MAX
+from dynafs.local.peers.serving import FETCHES_MAX, SERVED_MAX
+from dynafs.local.ports import Answer
 from tests.support.pairs import BIG, IMPATIENT, TcpPair, credentials
 from tests.support.proxy import Proxy
 from tests.support.waiting import WAIT_S_MAX, until

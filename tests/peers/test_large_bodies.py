@@ -6,13 +6,13 @@ import threading
 
 import pytest
 
+from dynafs.core.wire.fragments import TRAILER_SIZE_BYTES
+from dynafs.core.wire.messages.records import ReadRecord, RecordReply
+from dynafs.core.wire.noise import Cipher
 from dynafs.errors import PeerUnreachable
-from dynafs.peers import large_bodies, send_window
-from dynafs.ports import Answer
-from dynafs.threads.sockets import lend
-from dynafs.wire.fragments import TRAILER_SIZE_BYTES
-from dynafs.wire.messages.records import ReadRecord, RecordReply
-from dynafs.wire.noise import Cipher
+from dynafs.local.peers import large_bodies, send_window
+from dynafs.local.ports import Answer
+from dynafs.local.threads.sockets import lend
 from tests.support.pairs import BIG, SealedPair, credentials
 from tests.support.waiting import WAIT_S_MAX, until
 

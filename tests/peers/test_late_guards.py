@@ -2,11 +2,11 @@
 
 import pytest
 
-from dynafs.coordinator.commit_gate import CommitGate
-from dynafs.files import FileName
-from dynafs.peers.credentials import Credentials
+from dynafs.cluster.coordinator.commit_gate import CommitGate
+from dynafs.core.files import FileName
+from dynafs.core.wire.handshake import WIRE_VERSION, Hello
+from dynafs.local.peers.credentials import Credentials
 from dynafs.system import SystemClock
-from dynafs.wire.handshake import WIRE_VERSION, Hello
 
 pytestmark = pytest.mark.everyday
 

@@ -8,16 +8,16 @@ from contextlib import suppress
 
 import pytest
 
+from dynafs.core.wire.frames import FrameKind, encode_frame
+from dynafs.core.wire.handshake_messages import encode_handshake
+from dynafs.core.wire.messages.chunks import StoreChunk
+from dynafs.core.wire.messages.message import Stored
+from dynafs.core.wire.messages.records import ReadRecord, RecordReply, ScanRecords
+from dynafs.core.wire.messages.trees import CompareRecords, Differing
 from dynafs.errors import PeerRefused, PeerTimeout, PeerUnreachable
-from dynafs.peers.caller import CallerConnection
-from dynafs.peers.listener import ListenerConnection
-from dynafs.ports import Answer
-from dynafs.wire.frames import FrameKind, encode_frame
-from dynafs.wire.handshake_messages import encode_handshake
-from dynafs.wire.messages.chunks import StoreChunk
-from dynafs.wire.messages.message import Stored
-from dynafs.wire.messages.records import ReadRecord, RecordReply, ScanRecords
-from dynafs.wire.messages.trees import CompareRecords, Differing
+from dynafs.local.peers.caller import CallerConnection
+from dynafs.local.peers.listener import ListenerConnection
+from dynafs.local.ports import Answer
 from tests.support.pairs import SealedPair as Pair
 from tests.support.pairs import credentials
 from tests.support.waiting import WAIT_S_MAX, until

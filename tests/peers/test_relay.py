@@ -6,10 +6,10 @@ from contextlib import suppress
 
 import pytest
 
+from dynafs.core.wire.messages.message import Stored
+from dynafs.core.wire.messages.records import StoreRecord
 from dynafs.errors import PeerError
-from dynafs.ports import Answer
-from dynafs.wire.messages.message import Stored
-from dynafs.wire.messages.records import StoreRecord
+from dynafs.local.ports import Answer
 from tests.support.pairs import TcpPair, credentials
 from tests.support.proxy import Proxy
 from tests.support.waiting import WAIT_S_MAX, until

@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from dynafs.peers.strangers import CONNECTIONS_MAX, NETWORKS_MAX, PAUSE_S_MIN, REMEMBERED_S, Refusals, Strangers
-from dynafs.wire.messages.records import ReadRecord, RecordReply
+from dynafs.core.wire.messages.records import ReadRecord, RecordReply
+from dynafs.local.peers.strangers import CONNECTIONS_MAX, NETWORKS_MAX, PAUSE_S_MIN, REMEMBERED_S, Refusals, Strangers
 from tests.support.pairs import TIMEOUTS, SealedPair
 from tests.support.waiting import WAIT_S_MAX, until
 

@@ -2,11 +2,11 @@
 
 import pytest
 
+from dynafs.core.wire.frames import FrameKind
 from dynafs.http.connections.descriptors import NODE_COUNT_MIN, PER_PEER_COUNT
-from dynafs.peers.outbox import RECEIPT_BYTES_MIN, Outbox, Outgoing
-from dynafs.peers.spreader import WIDTH_MAX, SharedUplink
-from dynafs.peers.width import Period, Width
-from dynafs.wire.frames import FrameKind
+from dynafs.local.peers.outbox import RECEIPT_BYTES_MIN, Outbox, Outgoing
+from dynafs.local.peers.spreader import WIDTH_MAX, SharedUplink
+from dynafs.local.peers.width import Period, Width
 
 pytestmark = pytest.mark.everyday
 

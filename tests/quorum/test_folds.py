@@ -4,11 +4,11 @@ import itertools
 
 import pytest
 
-from dynafs.causality import Stamp
+from dynafs.core.causality import Stamp
+from dynafs.core.files import Record, Version, VersionKind
+from dynafs.core.files.version import EMPTY
+from dynafs.core.quorum import QuorumPolicy, ReadFold, Verdict, WriteFold
 from dynafs.errors import PolicyRefused
-from dynafs.files import Record, Version, VersionKind
-from dynafs.files.version import EMPTY
-from dynafs.quorum import QuorumPolicy, ReadFold, Verdict, WriteFold
 
 pytestmark = pytest.mark.everyday
 

@@ -2,8 +2,8 @@
 
 import pytest
 
+from dynafs.core.quorum import ALL_OWNERS, QuorumPolicy
 from dynafs.errors import PolicyRefused
-from dynafs.quorum import ALL_OWNERS, QuorumPolicy
 
 pytestmark = pytest.mark.everyday
 

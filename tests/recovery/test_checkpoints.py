@@ -10,10 +10,10 @@ import pytest
 from dynafs.cli.nodes.dev_settings import prepare_newcomer
 from dynafs.client import DynafsClient
 from dynafs.config import StorageSettings
-from dynafs.ports.progress import Doubt
-from dynafs.storage.checkpoints import CheckpointWriter, checkpoints_in
-from dynafs.storage.directory import DataDirectory
-from dynafs.storage.index.rocks_index import RocksIndex
+from dynafs.local.ports.progress import Doubt
+from dynafs.local.storage.checkpoints import CheckpointWriter, checkpoints_in
+from dynafs.local.storage.directory import DataDirectory
+from dynafs.local.storage.index.rocks_index import RocksIndex
 from tests.cli.in_process import dynafs
 from tests.support.file_requests import get
 from tests.support.live_files import copy_live, current_manifest

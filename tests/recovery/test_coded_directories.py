@@ -5,11 +5,11 @@ import shutil
 from itertools import combinations
 
 from dynafs.client import DynafsClient
-from dynafs.storage.index_home import open_directory
-from dynafs.storage.offline_repair import rebuild_index, set_index_aside
-from dynafs.wire.erasure import encode
-from dynafs.wire.fragments import origin_of, pack_fragment, payload_of
-from dynafs.wire.segments import chunk_id_of
+from dynafs.core.wire.erasure import encode
+from dynafs.core.wire.fragments import origin_of, pack_fragment, payload_of
+from dynafs.core.wire.segments import chunk_id_of
+from dynafs.local.storage.index_home import open_directory
+from dynafs.local.storage.offline_repair import rebuild_index, set_index_aside
 from tests.recovery.test_export import export, files_in
 from tests.support.coding import pieces, turn_code_on
 from tests.support.compression import run_compaction

@@ -11,10 +11,10 @@ import pytest
 from dynafs.api.buckets import NewBucket
 from dynafs.api.uploads import NewUpload
 from dynafs.client import DynafsClient
-from dynafs.files.manifest import PAGE_CHUNKS
-from dynafs.storage.index.rocks_index import RocksIndex
-from dynafs.storage.recovery import indexed_key
-from dynafs.wire.segments import chunk_id_of
+from dynafs.core.files.manifest import PAGE_CHUNKS
+from dynafs.core.wire.segments import chunk_id_of
+from dynafs.local.storage.index.rocks_index import RocksIndex
+from dynafs.local.storage.recovery import indexed_key
 from tests.cli.in_process import dynafs
 from tests.support.file_requests import put
 from tests.support.processes import PatientCluster

@@ -5,8 +5,8 @@ import shutil
 
 import pytest
 
-from dynafs.files import FileName
-from dynafs.wire.segments import chunk_id_of
+from dynafs.core.files import FileName
+from dynafs.core.wire.segments import chunk_id_of
 from tests.recovery.test_lost_files import FILES, assert_readable, put, until_status
 from tests.recovery.test_orphans import ALARM, ALONE, QUICK, leave_a_chunk, lose_records, started, until_orphans
 from tests.recovery.test_undone_slips import crash, swap

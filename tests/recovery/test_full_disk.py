@@ -9,7 +9,7 @@ from contextlib import closing, suppress
 import pytest
 
 from dynafs.client import DynafsClient
-from dynafs.storage.ballast import Ballast
+from dynafs.local.storage.ballast import Ballast
 from tests.cli.in_process import dynafs
 from tests.support.compression import text
 from tests.support.file_requests import put

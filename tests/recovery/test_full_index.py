@@ -8,7 +8,7 @@ from contextlib import closing, suppress
 import pytest
 
 from dynafs.errors import StoreFull
-from dynafs.storage.index.rocks_index import RocksIndex
+from dynafs.local.storage.index.rocks_index import RocksIndex
 from tests.recovery.test_full_disk import disk, fill  # noqa: F401  a fixture
 from tests.support.store_rows import background_errors, rocks_family
 

@@ -9,7 +9,7 @@ import subprocess
 import pytest
 
 from dynafs.errors import StoreRefused
-from dynafs.storage.index_home import move_index
+from dynafs.local.storage.index_home import move_index
 from tests.cli.in_process import dynafs
 from tests.support.file_requests import get, put
 from tests.support.processes import NodeEnded

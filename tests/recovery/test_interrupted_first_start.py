@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from dynafs.errors import StoreRefused
-from dynafs.storage.index_home import open_directory
+from dynafs.local.storage.index_home import open_directory
 from tests.cli.in_process import dynafs
 from tests.support.stored_files import read_back, store
 

@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from dynafs.config.master_key import key_fingerprint
-from dynafs.files.file_key import wrap_key
-from dynafs.ring.store_keys import StoreKeys
-from dynafs.ring.transition import RingState
+from dynafs.core.files.file_key import wrap_key
+from dynafs.core.ring.store_keys import StoreKeys
+from dynafs.core.ring.transition import RingState
 from tests.recovery.test_export import export, files_in
 from tests.support.encryption import ENCRYPTION, MASTER_KEY, MASTER_KEY_BYTES, turn_encryption_on
 from tests.support.stored_files import read_back, store

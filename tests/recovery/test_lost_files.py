@@ -7,9 +7,9 @@ import shutil
 
 import pytest
 
-from dynafs.storage.index_home import open_directory
-from dynafs.storage.offline_repair import rebuild_index
-from dynafs.storage.recovery import indexed_key
+from dynafs.local.storage.index_home import open_directory
+from dynafs.local.storage.offline_repair import rebuild_index
+from dynafs.local.storage.recovery import indexed_key
 from tests.admin.status.test_next_steps import follow
 from tests.cli.in_process import dynafs
 from tests.support import coding

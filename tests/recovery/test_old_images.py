@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from dynafs.membership.rollback_watch import BUSY_S
+from dynafs.cluster.membership.rollback_watch import BUSY_S
 from tests.support.live_files import copy_live, drop_attributes
 from tests.support.lost_nodes import wait_for
 from tests.support.stored_files import read_back, running, store

@@ -6,11 +6,11 @@ import os
 import pytest
 
 from dynafs.background.garbage_collection import backstop, orphans
-from dynafs.files import FileName
-from dynafs.membership.lost_writes import LostWrites
-from dynafs.storage.index_home import open_directory
-from dynafs.storage.offline_repair import rebuild_index, set_index_aside
-from dynafs.wire.segments import chunk_id_of
+from dynafs.cluster.membership.lost_writes import LostWrites
+from dynafs.core.files import FileName
+from dynafs.core.wire.segments import chunk_id_of
+from dynafs.local.storage.index_home import open_directory
+from dynafs.local.storage.offline_repair import rebuild_index, set_index_aside
 from tests.cli.in_process import dynafs
 from tests.recovery.test_lost_files import FILES, assert_readable, put, restart, segments, status, until_status
 from tests.recovery.test_undone_slips import start, swap

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from dynafs.client import DynafsClient
-from dynafs.storage import revocations
+from dynafs.local.storage import revocations
 from tests.cli.in_process import dynafs
 from tests.recovery.test_undone_slips import swap
 from tests.support.clocks import set_wall_clocks

@@ -6,10 +6,10 @@ from datetime import UTC, datetime
 import pytest
 
 from dynafs.client import DynafsClient
+from dynafs.core.files import FileName
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
+from dynafs.core.files.versioning import DefaultRetention, RetentionMode
 from dynafs.errors import DynafsError
-from dynafs.files import FileName
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
-from dynafs.files.versioning import DefaultRetention, RetentionMode
 from tests.recovery.test_wrong_clocks import DAY_MS, run_job, texts
 from tests.support.clocks import let_time_pass, set_wall_clocks
 

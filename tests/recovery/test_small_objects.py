@@ -9,10 +9,10 @@ import pytest
 from dynafs.client import DynafsClient
 from dynafs.config import StorageSettings
 from dynafs.errors import StoreCorrupt
-from dynafs.storage.checkpoints import CheckpointWriter
-from dynafs.storage.directory import DataDirectory
-from dynafs.storage.index.read_only_index import ReadOnlyIndex
-from dynafs.storage.index.rocks_index import RocksIndex
+from dynafs.local.storage.checkpoints import CheckpointWriter
+from dynafs.local.storage.directory import DataDirectory
+from dynafs.local.storage.index.read_only_index import ReadOnlyIndex
+from dynafs.local.storage.index.rocks_index import RocksIndex
 from tests.cli.in_process import dynafs
 from tests.recovery.test_checkpoints import checkpoints, take_checkpoint
 from tests.recovery.test_full_disk import disk, until_free  # noqa: F401  a fixture

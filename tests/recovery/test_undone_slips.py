@@ -9,9 +9,9 @@ import tempfile
 import pytest
 
 from dynafs.errors import StoreError, StoreRefused
-from dynafs.storage.held_index import hold_index, restore_held_index
-from dynafs.storage.index.read_only_index import confirmed_position
-from dynafs.storage.index.rocks_index import RocksIndex
+from dynafs.local.storage.held_index import hold_index, restore_held_index
+from dynafs.local.storage.index.read_only_index import confirmed_position
+from dynafs.local.storage.index.rocks_index import RocksIndex
 from tests.cli.in_process import dynafs
 from tests.support.stored_files import read_back, store
 from tests.support.waiting import until

@@ -9,11 +9,11 @@ import pytest
 from dynafs.admin.maintenance.date_confirmation import utc_date
 from dynafs.api.buckets import NewBucket
 from dynafs.client import DynafsClient
+from dynafs.cluster.membership.last_run import LAST_RUN_FACT
+from dynafs.core.files import FileName
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
+from dynafs.core.files.versioning import DefaultRetention, RetentionMode
 from dynafs.errors import BucketClosing, DynafsError
-from dynafs.files import FileName
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
-from dynafs.files.versioning import DefaultRetention, RetentionMode
-from dynafs.membership.last_run import LAST_RUN_FACT
 from tests.support.clocks import let_time_pass, set_wall_clocks
 from tests.support.waiting import until
 
@@ -179,14 +179,14 @@ async def test_abandoned_deletion_of_a_bucket_ends_although_it_is_dated_in_the_f
         set_wall_clocks(monkeypatch, 0)
         with pytest.raises(BucketClosing):
             await buckets.find_open("demo")
-        monkeypatch.setattr("dynafs.catalog.buckets.CLOSING_MS_MAX", 0)
+        monkeypatch.setattr("dynafs.objects.catalog.buckets.CLOSING_MS_MAX", 0)
         await client.put("demo", "f", b"later")
 
         # The stamp of another deletion lies in the same millisecond.
         closing = (await buckets.read("demo")).draft("other")
         await services.committer.commit(FileName.of_bucket("demo").key, closing, services.own_quorum)
         buckets.drop("demo")
-        monkeypatch.setattr("dynafs.catalog.buckets.CLOSING_MS_MAX", 60_000)
+        monkeypatch.setattr("dynafs.objects.catalog.buckets.CLOSING_MS_MAX", 60_000)
         clock = cluster.nodes["n1"].clock
         with monkeypatch.context() as later:
             later.setattr(clock, "monotonic_s", lambda read=clock.monotonic_s: read() + 61)
@@ -222,7 +222,7 @@ async def test_correction_keeps_the_ceiling_that_an_older_release_reads(make_clu
 @pytest.mark.parametrize("jumps", [False, True])
 async def test_restart_during_a_walk_neither_invents_nor_hides_a_jump(make_cluster, monkeypatch, jumps):
     monkeypatch.setattr("dynafs.background.scrub.record_walk.PAGE_RECORDS", 1)
-    monkeypatch.setattr("dynafs.jobs.schedule.POSITION_INTERVAL_S", 0)
+    monkeypatch.setattr("dynafs.cluster.jobs.schedule.POSITION_INTERVAL_S", 0)
     cluster = make_cluster(count=1, n=1, r=1, w=1)
     await cluster.start()
     async with DynafsClient(cluster.url()) as client:

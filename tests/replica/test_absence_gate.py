@@ -5,12 +5,12 @@ from dataclasses import replace
 
 import pytest
 
+from dynafs.cluster.replica.absence_gate import check_incoming
+from dynafs.core.ring import Member, place
+from dynafs.core.ring.transition import Absence, RingState
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.messages.records import StoreRecord
 from dynafs.errors import RingOutdated
-from dynafs.replica.absence_gate import check_incoming
-from dynafs.ring import Member, place
-from dynafs.ring.transition import Absence, RingState
-from dynafs.ring.view import RingView
-from dynafs.wire.messages.records import StoreRecord
 
 pytestmark = pytest.mark.everyday
 

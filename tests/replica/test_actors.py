@@ -2,9 +2,9 @@
 
 import pytest
 
-from dynafs.causality import Stamp
+from dynafs.cluster.replica.actors import ACTORS_MAX, ActorNames
+from dynafs.core.causality import Stamp
 from dynafs.errors import TooManyActors
-from dynafs.replica.actors import ACTORS_MAX, ActorNames
 
 pytestmark = pytest.mark.everyday
 

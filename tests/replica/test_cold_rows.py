@@ -3,14 +3,14 @@
 import msgspec
 import pytest
 
-from dynafs.files import FileName
-from dynafs.files.version import Record, Version, VersionKind
-from dynafs.storage.disk import NotCached
-from dynafs.storage.index.rocks_index import RocksIndex
-from dynafs.wire.messages.listings import ReadRows
-from dynafs.wire.messages.records import ConfirmRecords, ReapRecords, StoreWrites
-from dynafs.wire.messages.trees import CompareRecords
-from dynafs.wire.records import encode_record
+from dynafs.core.files import FileName
+from dynafs.core.files.version import Record, Version, VersionKind
+from dynafs.core.wire.messages.listings import ReadRows
+from dynafs.core.wire.messages.records import ConfirmRecords, ReapRecords, StoreWrites
+from dynafs.core.wire.messages.trees import CompareRecords
+from dynafs.core.wire.records import encode_record
+from dynafs.local.storage.disk import NotCached
+from dynafs.local.storage.index.rocks_index import RocksIndex
 
 PATHS = ["a", "b"]
 KEYS = [FileName("demo", path).key for path in PATHS]

@@ -5,12 +5,12 @@ import asyncio
 import pytest
 from aiohttp import ClientSession
 
+from dynafs.core.files import FileName
+from dynafs.core.ring import file_hash
 from dynafs.errors import StoreCorrupt
-from dynafs.files import FileName
-from dynafs.ring import file_hash
-from dynafs.storage.disk import decode_place
-from dynafs.storage.index.row_codecs import decode_hint
-from dynafs.storage.index.stored import decode_stored, stored_record
+from dynafs.local.storage.disk import decode_place
+from dynafs.local.storage.index.row_codecs import decode_hint
+from dynafs.local.storage.index.stored import decode_stored, stored_record
 
 
 @pytest.mark.parametrize(

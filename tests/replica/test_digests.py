@@ -2,8 +2,8 @@
 
 import random
 
-from dynafs.replica.digests import CACHE_SIZE_BYTES_MAX, RECORD_SIZE_BYTES_MAX, RecordDigests
-from dynafs.wire.records import record_digest
+from dynafs.cluster.replica.digests import CACHE_SIZE_BYTES_MAX, RECORD_SIZE_BYTES_MAX, RecordDigests
+from dynafs.core.wire.records import record_digest
 
 
 def test_digest_always_matches_the_current_bytes(rng: random.Random) -> None:

@@ -6,11 +6,11 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from dynafs.cluster.replica.fence import Fence
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.messages.records import ReadRecord
+from dynafs.core.wire.messages.trees import CompareTrees
 from dynafs.errors import PeerRefused, ReplicaIncomplete, RingBehind
-from dynafs.replica.fence import Fence
-from dynafs.ring import file_hash
-from dynafs.wire.messages.records import ReadRecord
-from dynafs.wire.messages.trees import CompareTrees
 from tests.support.waiting import until_equal
 
 pytestmark = pytest.mark.everyday

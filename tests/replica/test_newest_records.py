@@ -1,11 +1,11 @@
 """Versions that an owner stores only if it has nothing newer."""
 
-from dynafs.causality import Stamp
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName, Record, Version, VersionKind
+from dynafs.core.wire.messages.records import StoreRecord
+from dynafs.core.wire.records import encode_record
 from dynafs.errors import PeerRefused
-from dynafs.files import FileName, Record, Version, VersionKind
-from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages.records import StoreRecord
-from dynafs.wire.records import encode_record
+from dynafs.local.storage.index.stored import stored_record
 
 KEY = FileName("demo", "f").key
 FIRST, SECOND, THIRD = Stamp(5, "n1-x"), Stamp(6, "n2-x"), Stamp(7, "n3-x")

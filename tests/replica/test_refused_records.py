@@ -7,14 +7,14 @@ import msgspec
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.causality import Stamp
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName, Manifest, Record, Version, VersionKind
+from dynafs.core.wire.messages.chunks import StoreChunk
+from dynafs.core.wire.messages.operations import LimitJob
+from dynafs.core.wire.messages.records import StoreRecord
+from dynafs.core.wire.messages.references import ConfirmReferences
+from dynafs.core.wire.records import encode_record
 from dynafs.errors import PeerRefused
-from dynafs.files import FileName, Manifest, Record, Version, VersionKind
-from dynafs.wire.messages.chunks import StoreChunk
-from dynafs.wire.messages.operations import LimitJob
-from dynafs.wire.messages.records import StoreRecord
-from dynafs.wire.messages.references import ConfirmReferences
-from dynafs.wire.records import encode_record
 from tests.support.returning_nodes import PATIENT, shorten_wait_after_loss
 from tests.support.waiting import until
 

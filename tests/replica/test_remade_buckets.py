@@ -2,11 +2,11 @@
 
 import pytest
 
-from dynafs.causality.stamp import Stamp, hybrid_time
-from dynafs.files import FileName, Record, Version, VersionKind
-from dynafs.files.bucket_fields import CREATED, GUESSED, KNOWN_SINCE, MAY_DENY, created_ms
-from dynafs.files.versioning import VERSIONING, Versioning, VersioningMode, versioning_of
-from dynafs.replica.remade_buckets import merge_records
+from dynafs.cluster.replica.remade_buckets import merge_records
+from dynafs.core.causality.stamp import Stamp, hybrid_time
+from dynafs.core.files import FileName, Record, Version, VersionKind
+from dynafs.core.files.bucket_fields import CREATED, GUESSED, KNOWN_SINCE, MAY_DENY, created_ms
+from dynafs.core.files.versioning import VERSIONING, Versioning, VersioningMode, versioning_of
 
 pytestmark = pytest.mark.everyday
 

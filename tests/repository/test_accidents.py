@@ -9,7 +9,7 @@ import pytest
 
 from dynafs.cli.nodes import managed
 from dynafs.config import endpoint
-from dynafs.storage import directory
+from dynafs.local.storage import directory
 from tests.support.commands import ROOT
 from tests.support.releases import release
 from tools.faults.accidents import setting_slips

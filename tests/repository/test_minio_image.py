@@ -12,7 +12,7 @@ import pytest
 
 from dynafs.config.endpoint import ENDPOINT_FILE, MANAGED_FOLDER, Endpoint
 from dynafs.http.s3.probes import READINESS
-from dynafs.storage.directory import LOCK_FILE
+from dynafs.local.storage.directory import LOCK_FILE
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.everyday

@@ -21,8 +21,8 @@ def modules_of(package: Path) -> list[str]:
 
 LARGE = [
     path.parent
-    for path in sorted(ROOT.glob("dynafs/*/__init__.py"))
-    if len(modules_of(path.parent)) > UNMAPPED_MODULES_MAX
+    for path in sorted(ROOT.glob("dynafs/**/__init__.py"))
+    if len(modules_of(path.parent)) > UNMAPPED_MODULES_MAX and not path.is_relative_to(ROOT / "dynafs/sim/scenarios")
 ]
 
 

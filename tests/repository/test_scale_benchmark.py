@@ -7,9 +7,9 @@ import sys
 import pytest
 
 from dynafs.config import StorageSettings
-from dynafs.storage.index.listing_rows import build_listing_rows
-from dynafs.storage.index.merkle import build_trees
-from dynafs.storage.posix_disk import PosixDisk
+from dynafs.local.storage.index.listing_rows import build_listing_rows
+from dynafs.local.storage.index.merkle import build_trees
+from dynafs.local.storage.posix_disk import PosixDisk
 from tools.bench.scale import scale_table
 from tools.bench.scale_fill import directory_in
 from tools.bench.scale_watch import Sample, extrapolated

@@ -4,8 +4,8 @@ from itertools import combinations
 
 import pytest
 
-from dynafs.ring import Member, place
-from dynafs.ring.transition import RingState
+from dynafs.core.ring import Member, place
+from dynafs.core.ring.transition import RingState
 
 pytestmark = pytest.mark.everyday
 

@@ -6,16 +6,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.ring import Member, place
-from dynafs.ring.absence import healing_to, plan_vacating, put_out, with_healing
-from dynafs.ring.change import Change
-from dynafs.ring.descent import ANCESTORS_MAX, LASTING_FLAGS, Relation, following, layout_of, mark_of, relation
-from dynafs.ring.merge import merged, prevailing
-from dynafs.ring.plan import make_plan
-from dynafs.ring.recovery import recovered
-from dynafs.ring.store_keys import StoreKeys
-from dynafs.ring.transition import RingState
-from dynafs.wire.ring import decode_ring_state, encode_ring_state
+from dynafs.core.ring import Member, place
+from dynafs.core.ring.absence import healing_to, plan_vacating, put_out, with_healing
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.descent import ANCESTORS_MAX, LASTING_FLAGS, Relation, following, layout_of, mark_of, relation
+from dynafs.core.ring.merge import merged, prevailing
+from dynafs.core.ring.plan import make_plan
+from dynafs.core.ring.recovery import recovered
+from dynafs.core.ring.store_keys import StoreKeys
+from dynafs.core.ring.transition import RingState
+from dynafs.core.wire.ring import decode_ring_state, encode_ring_state
 
 pytestmark = pytest.mark.everyday
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from dynafs.ring import Member, place
-from dynafs.ring.change import Change
-from dynafs.ring.history import PASTS_MAX, Past, extended
-from dynafs.ring.plan import make_plan
-from dynafs.ring.transition import RingState
+from dynafs.core.ring import Member, place
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.history import PASTS_MAX, Past, extended
+from dynafs.core.ring.plan import make_plan
+from dynafs.core.ring.transition import RingState
 
 pytestmark = pytest.mark.everyday
 

@@ -5,14 +5,14 @@ from collections import Counter
 
 import pytest
 
+from dynafs.core.ring import Member, place
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.plan import make_plan
+from dynafs.core.ring.recovery import recovered
+from dynafs.core.ring.transition import RingState
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.ring import decode_ring_state, encode_ring_state
 from dynafs.errors import ChangeRefused, RequestInvalid
-from dynafs.ring import Member, place
-from dynafs.ring.change import Change
-from dynafs.ring.plan import make_plan
-from dynafs.ring.recovery import recovered
-from dynafs.ring.transition import RingState
-from dynafs.ring.view import RingView
-from dynafs.wire.ring import decode_ring_state, encode_ring_state
 
 pytestmark = pytest.mark.everyday
 

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.ring import file_hash, partition_of
+from dynafs.core.ring import file_hash, partition_of
 
 pytestmark = pytest.mark.everyday
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from dynafs.ring import Member, place
-from dynafs.ring.change import Change
-from dynafs.ring.node_keys import NO_KEY, NodeKeys
-from dynafs.ring.transition import RingState
-from dynafs.wire.ring import decode_ring_state, encode_ring_state
+from dynafs.core.ring import Member, place
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.node_keys import NO_KEY, NodeKeys
+from dynafs.core.ring.transition import RingState
+from dynafs.core.wire.ring import decode_ring_state, encode_ring_state
 
 pytestmark = pytest.mark.everyday
 

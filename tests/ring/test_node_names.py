@@ -6,8 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.errors import RequestInvalid
-from dynafs.ring.names import (
+from dynafs.core.ring.names import (
     checked_address,
     checked_label,
     checked_node,
@@ -17,6 +16,7 @@ from dynafs.ring.names import (
     is_label,
     is_node_name,
 )
+from dynafs.errors import RequestInvalid
 
 pytestmark = pytest.mark.everyday
 

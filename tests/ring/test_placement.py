@@ -4,9 +4,9 @@ import pytest
 from hypothesis import Phase, example, given, settings
 from hypothesis import strategies as st
 
+from dynafs.core.ring import Member, Ring, place
+from dynafs.core.ring.shares import fair_shares, zone_copies_max
 from dynafs.errors import RingError, RingTooSmall
-from dynafs.ring import Member, Ring, place
-from dynafs.ring.shares import fair_shares, zone_copies_max
 
 pytestmark = pytest.mark.everyday
 

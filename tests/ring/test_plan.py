@@ -6,12 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from dynafs.core.ring import Member, place
+from dynafs.core.ring.change import Change, changed
+from dynafs.core.ring.names import WEIGHT_MAX, WEIGHT_MIN
+from dynafs.core.ring.plan import copies_without, make_plan
+from dynafs.core.ring.transition import RingState
 from dynafs.errors import ChangeRefused, DynafsError, RequestInvalid, RingTooSmall
-from dynafs.ring import Member, place
-from dynafs.ring.change import Change, changed
-from dynafs.ring.names import WEIGHT_MAX, WEIGHT_MIN
-from dynafs.ring.plan import copies_without, make_plan
-from dynafs.ring.transition import RingState
 
 pytestmark = pytest.mark.everyday
 

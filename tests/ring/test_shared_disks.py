@@ -6,15 +6,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from dynafs.core.ring import Member, place
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.machines import Location, relocated
+from dynafs.core.ring.plan import make_plan
+from dynafs.core.ring.shares import fair_shares
+from dynafs.core.ring.transition import RingState
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.ring import decode_ring_state, encode_ring_state
 from dynafs.errors import RingError
-from dynafs.ring import Member, place
-from dynafs.ring.change import Change
-from dynafs.ring.machines import Location, relocated
-from dynafs.ring.plan import make_plan
-from dynafs.ring.shares import fair_shares
-from dynafs.ring.transition import RingState
-from dynafs.ring.view import RingView
-from dynafs.wire.ring import decode_ring_state, encode_ring_state
 
 #: For each machine, the number of nodes on each of its disks.
 LAYOUTS = st.lists(st.lists(st.integers(1, 3), min_size=1, max_size=3), min_size=1, max_size=4)

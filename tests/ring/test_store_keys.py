@@ -2,7 +2,7 @@
 
 import pytest
 
-from dynafs.ring.store_keys import SKIPPED, StoreKeys
+from dynafs.core.ring.store_keys import SKIPPED, StoreKeys
 
 pytestmark = pytest.mark.everyday
 

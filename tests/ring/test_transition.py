@@ -5,11 +5,11 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 
+from dynafs.core.ring import Member, Ring, place
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.transition import RingState, Step
+from dynafs.core.wire.ring import CODE_FORMAT, STATE_FORMAT, encode_ring_state
 from dynafs.errors import ChangeRefused, RingError
-from dynafs.ring import Member, Ring, place
-from dynafs.ring.change import Change
-from dynafs.ring.transition import RingState, Step
-from dynafs.wire.ring import CODE_FORMAT, STATE_FORMAT, encode_ring_state
 
 N = 3
 

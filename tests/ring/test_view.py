@@ -2,9 +2,9 @@
 
 import pytest
 
-from dynafs.ring import Member, place
-from dynafs.ring.transition import RingState
-from dynafs.ring.view import RingView
+from dynafs.core.ring import Member, place
+from dynafs.core.ring.transition import RingState
+from dynafs.core.ring.view import RingView
 
 pytestmark = pytest.mark.everyday
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from dynafs.ring import Member, place
-from dynafs.ring.change import Change
-from dynafs.ring.plan import make_plan
-from dynafs.ring.shares import fair_shares
-from dynafs.ring.weights import FileSystem, newcomer_weight, sizes_of, successor_weight, weights_by_size
+from dynafs.core.ring import Member, place
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.plan import make_plan
+from dynafs.core.ring.shares import fair_shares
+from dynafs.core.ring.weights import FileSystem, newcomer_weight, sizes_of, successor_weight, weights_by_size
 
 pytestmark = pytest.mark.everyday
 

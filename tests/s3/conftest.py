@@ -12,8 +12,8 @@ import pytest
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-from dynafs.access import AccessKey
 from dynafs.cli.nodes.dev_certificate import prepare_certificate
+from dynafs.core.access import AccessKey
 from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port
 

@@ -15,9 +15,9 @@ import msgspec
 import pytest
 from multidict import CIMultiDict, CIMultiDictProxy
 
-from dynafs.access import AccessKey
+from dynafs.core.access import AccessKey
 from dynafs.http.request import ClientRequest
-from dynafs.observe import metrics
+from dynafs.local.observe import metrics
 from tests.http.test_fast_path_reads import next_response, responses
 from tests.s3.conftest import DOMAIN, SECRET, SINGLE, TOKEN
 from tests.s3.raw_requests import SIGNERS, Raw, signed

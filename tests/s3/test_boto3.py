@@ -10,7 +10,7 @@ from aiohttp import ClientSession
 from botocore.exceptions import ClientError
 from yarl import URL
 
-from dynafs.access import AccessKey
+from dynafs.core.access import AccessKey
 from tests.s3.conftest import refusal as _refusal
 
 pytestmark = pytest.mark.everyday

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from dynafs.admission.reservation import Reservation
+from dynafs.cluster.admission.reservation import Reservation
 from dynafs.http.access.audit import WRONG_KEYS_MAX
 from tests.s3.conftest import TOKEN
 from tests.s3.test_both_paths import Node, request

@@ -6,7 +6,7 @@ from uuid import uuid4
 import pytest
 import pytest_asyncio
 
-from dynafs.observe import metrics
+from dynafs.local.observe import metrics
 from tests.s3.conftest import refusal, shared_server
 from tests.s3.raw_requests import signed
 

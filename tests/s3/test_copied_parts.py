@@ -1,7 +1,7 @@
 """A copy in parts of 5 MiB cuts through chunks of 4 MiB, and must still fit into a manifest with 10,000 parts."""
 
-from dynafs.multipart import joining
-from dynafs.multipart.upload_sessions import PARTS_MAX
+from dynafs.objects.multipart import joining
+from dynafs.objects.multipart.upload_sessions import PARTS_MAX
 
 PART_BYTES, PARTS = 5 << 20, 4
 

@@ -7,7 +7,7 @@ from aiohttp import ClientSession, FormData
 from botocore.exceptions import ClientError
 from yarl import URL
 
-from dynafs.files.cors import Cors, CorsRule
+from dynafs.core.files.cors import Cors, CorsRule
 from dynafs.http.s3.documents import document, parse
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.cors_rules import rules_in

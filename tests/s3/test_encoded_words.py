@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.files.encoded_words import decoded, encoded
+from dynafs.core.files.encoded_words import decoded, encoded
 from tests.s3.conftest import TOKEN, S3Client, S3Cluster
 
 pytestmark = pytest.mark.everyday

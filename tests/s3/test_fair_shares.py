@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from dynafs.access import AccessKey
+from dynafs.core.access import AccessKey
 from tests.contract.sessions import Temporary, issued
 from tests.s3.conftest import SECRET, TOKEN
 from tests.s3.raw_requests import signed
@@ -98,9 +98,9 @@ async def test_listings_and_bulk_deletes_beside_another_client_are_complete(node
 
     keys, listing = [f"n{number:02}" for number in range(30)], request("GET", f"/{bucket}?list-type=2&prefix=n")
     await asyncio.gather(*(send(node, request("PUT", f"/{bucket}/{key}")) for key in keys))
-    monkeypatch.setattr("dynafs.admission.scheduler.SHARED_S", 1e9)
+    monkeypatch.setattr("dynafs.cluster.admission.scheduler.SHARED_S", 1e9)
     monkeypatch.setattr(node.scheduler, "_connections_max", 4)
-    monkeypatch.setattr("dynafs.catalog.listing.SHARED_ROWS_MAX", 8)
+    monkeypatch.setattr("dynafs.objects.catalog.listing.SHARED_ROWS_MAX", 8)
     monkeypatch.setattr("dynafs.http.s3.listing.RENDERED_MAX", 7)
     assert await keys_in(listing) == keys
     objects = "".join(f"<Object><Key>{key}</Key></Object>" for key in keys)

@@ -251,8 +251,8 @@ async def test_late_and_missing_bodies(two_buckets, answered: list[str], monkeyp
 async def test_delayed_write_gets_heartbeats(two_buckets, answered: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
     """It waits for the memory of uploads, like any other. The connection ends with its response."""
     server, _ = two_buckets
-    monkeypatch.setattr("dynafs.admission.budget.DELAY_S", 0)
-    monkeypatch.setattr("dynafs.admission.budget.CHECK_INTERVAL_S", 0.01)
+    monkeypatch.setattr("dynafs.cluster.admission.budget.DELAY_S", 0)
+    monkeypatch.setattr("dynafs.cluster.admission.budget.CHECK_INTERVAL_S", 0.01)
     monkeypatch.setattr("dynafs.http.heartbeat.SILENCE_S_MAX", 0.01)
     seats = server.cluster.nodes["n1"].services.seats
     reader, writer = await asyncio.open_connection("127.0.0.1", urlsplit(server.url).port)

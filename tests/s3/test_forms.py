@@ -11,8 +11,8 @@ import pytest
 from aiohttp import ClientResponse, ClientSession, FormData
 from multidict import CIMultiDict
 
-from dynafs.access import AccessKey
-from dynafs.access.key import ANONYMOUS_ID
+from dynafs.core.access import AccessKey
+from dynafs.core.access.key import ANONYMOUS_ID
 from dynafs.http.s3.call import attributes_of
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.forms.policy import FormPolicy

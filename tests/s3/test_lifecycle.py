@@ -8,8 +8,8 @@ from botocore.exceptions import ClientError
 
 from dynafs.api.buckets import NewBucket
 from dynafs.client import DynafsClient
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.errors import ServerRefused
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
 from tests.cli.in_process import dynafs
 from tests.support.local_cluster import LocalCluster
 from tests.support.waiting import until

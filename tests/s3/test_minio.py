@@ -3,7 +3,7 @@
 import aiohttp
 import pytest
 
-from dynafs.access import AccessKey
+from dynafs.core.access import AccessKey
 from dynafs.http.s3.documents import parse
 from tests.s3.conftest import refusal
 from tests.s3.raw_requests import Raw, signed

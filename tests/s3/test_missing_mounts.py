@@ -2,7 +2,7 @@
 
 from datetime import UTC, datetime
 
-from dynafs.access import AccessKey
+from dynafs.core.access import AccessKey
 from tests.s3.conftest import TOKEN, S3Client, refusal
 from tests.support import patience
 from tests.support.ports import free_port

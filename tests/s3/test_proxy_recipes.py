@@ -16,9 +16,9 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from yarl import URL
 
-from dynafs.access import AccessKey
 from dynafs.client import DynafsClient
-from dynafs.observe import metrics
+from dynafs.core.access import AccessKey
+from dynafs.local.observe import metrics
 from tests.cli.in_process import dynafs
 from tests.s3.conftest import SECRET, SINGLE, TOKEN, S3Client
 from tests.support.ports import free_port

@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.access import AccessKey
+from dynafs.core.access import AccessKey
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.router import OPERATIONS
 from dynafs.http.s3.subresources.policy import policy_for, public_right

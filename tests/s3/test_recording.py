@@ -8,8 +8,8 @@ from urllib.parse import quote
 
 import pytest
 
-from dynafs.access import AccessKey
-from dynafs.observe import metrics
+from dynafs.core.access import AccessKey
+from dynafs.local.observe import metrics
 from tests.http.test_fast_path_reads import next_response, responses
 from tests.s3.conftest import SECRET
 from tests.s3.raw_requests import Raw, signed
@@ -156,7 +156,7 @@ async def test_reads_have_a_log_of_their_own(start):
 
 @pytest.mark.parametrize("patience_ms", [0, 5000], ids=["from the loop", "from a thread"])
 async def test_a_download_that_breaks_off_counts_what_was_sent(start, rng, monkeypatch, patience_ms):
-    monkeypatch.setattr("dynafs.threads.sockets.PATIENCE_MS", patience_ms)
+    monkeypatch.setattr("dynafs.local.threads.sockets.PATIENCE_MS", patience_ms)
     node, loop = await start(), asyncio.get_running_loop()
     for size_bytes, fast_count in ((MIB, 1), (8 * MIB, 0)):
         await node.send(request("PUT", "/aaa/k", body=rng.randbytes(size_bytes)))

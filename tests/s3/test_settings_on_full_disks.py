@@ -114,7 +114,7 @@ async def test_settings_are_stored_and_cures_run(fill, tmp_path, count, alive, m
 
 
 async def test_client_that_creates_buckets_neither_fills_the_reserve_nor_blocks_the_cure(fill, monkeypatch):
-    monkeypatch.setattr("dynafs.replica.settings_room.ALLOWANCE_BYTES_MAX", 32 << 10)
+    monkeypatch.setattr("dynafs.cluster.replica.settings_room.ALLOWANCE_BYTES_MAX", 32 << 10)
     _, s3 = await fill(1, 1, HARD)
     for number in range(4):
         await s3.create_bucket(Bucket=f"new{number}")

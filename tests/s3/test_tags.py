@@ -6,8 +6,8 @@ import os
 from aiohttp import ClientSession
 from botocore.exceptions import ClientError
 
-from dynafs.access import AccessKey
-from dynafs.files.quota import Quota
+from dynafs.core.access import AccessKey
+from dynafs.core.files.quota import Quota
 from tests.s3.conftest import TOKEN, refusal
 
 MIB = 1 << 20

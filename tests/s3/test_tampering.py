@@ -11,7 +11,7 @@ from urllib.parse import quote, unquote
 
 import pytest
 
-from dynafs.access.signed_url import sign_url
+from dynafs.core.access.signed_url import sign_url
 from tests.s3.conftest import DOMAIN, SECRET, TOKEN
 from tests.s3.raw_requests import SIGNERS, Raw, signed
 

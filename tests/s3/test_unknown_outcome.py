@@ -4,7 +4,7 @@ import pytest
 from obstore.exceptions import GenericError
 from obstore.store import S3Store
 
-from dynafs.coordinator.commit import Committer
+from dynafs.cluster.coordinator.commit import Committer
 from dynafs.errors import OutcomeUnknown
 from tests.s3.conftest import SECRET
 

@@ -7,7 +7,9 @@ import asyncio
 import sys
 from collections import Counter
 
-from dynafs.files.versioning import VersioningMode
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.core.wire.messages.references import ScanManifests
+from dynafs.core.wire.messages.scans import PlanScan, ScanUses
 from dynafs.sim.checks.history import History
 from dynafs.sim.client import Target
 from dynafs.sim.environment.loop import run_virtually
@@ -18,8 +20,6 @@ from dynafs.sim.guard import isolated
 from dynafs.sim.scenarios.collection import AGELESS
 from dynafs.sim.scenarios.shared_scans import RecordReads
 from dynafs.sim.scenarios.stage import Stage, chunk_count, stop_jobs, until
-from dynafs.wire.messages.references import ScanManifests
-from dynafs.wire.messages.scans import PlanScan, ScanUses
 
 #: Files of one chunk, per node of the cluster. A node stores three times as many.
 KEPT, DELETED = 20, 2

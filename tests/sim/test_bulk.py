@@ -5,12 +5,12 @@ import asyncio
 import msgspec
 import pytest
 
-from dynafs.causality import Stamp
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName, Record, VersionKind
+from dynafs.core.wire.records import encode_record
 from dynafs.errors import StoreFailed
-from dynafs.files import FileName, Record, VersionKind
 from dynafs.sim.environment.caps import capped
 from dynafs.sim.scenarios.stage import until
-from dynafs.wire.records import encode_record
 from tools.bench.counted_cluster import with_cluster
 
 FILES = 600

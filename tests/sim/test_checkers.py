@@ -8,9 +8,10 @@ import pytest
 from dynafs.admin.survey.node_status import StatusSurvey
 from dynafs.background.anti_entropy.job import AntiEntropy
 from dynafs.background.scrub.job import Scrubber
-from dynafs.causality import Stamp
-from dynafs.files import Record, Version, VersionKind
-from dynafs.jobs.tasks import BoundedTasks
+from dynafs.cluster.jobs.tasks import BoundedTasks
+from dynafs.core.causality import Stamp
+from dynafs.core.files import Record, Version, VersionKind
+from dynafs.core.wire.records import encode_record
 from dynafs.sim.checks.checkers import (
     Converged,
     Linearizable,
@@ -33,7 +34,6 @@ from dynafs.sim.environment.trace import Trace
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
 from dynafs.sim.run import run_script
-from dynafs.wire.records import encode_record
 
 FILE = Target("demo", "f")
 

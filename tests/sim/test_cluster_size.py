@@ -6,16 +6,16 @@ from itertools import count, islice
 
 import pytest
 
-from dynafs.catalog.versions import START
+from dynafs.core.files import FileName, VersionKind
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
+from dynafs.core.files.name import OUTCOMES_BUCKET
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.messages.operations import CountCopies
+from dynafs.core.wire.messages.trees import CompareRecords
 from dynafs.errors import NotFound
-from dynafs.files import FileName, VersionKind
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
-from dynafs.files.name import OUTCOMES_BUCKET
-from dynafs.ring import file_hash
+from dynafs.objects.catalog.versions import START
 from dynafs.sim.environment.caps import capped
 from dynafs.sim.scenarios.stage import until
-from dynafs.wire.messages.operations import CountCopies
-from dynafs.wire.messages.trees import CompareRecords
 from tests.support.versioned_world import Bucket
 from tools.bench.counted_cluster import with_cluster
 

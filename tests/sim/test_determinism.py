@@ -86,12 +86,12 @@ def test_threads_and_sockets_are_refused() -> None:
 def test_product_code_that_reaches_for_the_real_world_is_named(leak: str) -> None:
     """The guard raises an error for dynafs code only."""
     names = {"time": time, "random": random, "os": os, "threading": threading}
-    code = compile(leak, "dynafs/coordinator/planted.py", "eval")
+    code = compile(leak, "dynafs/cluster/coordinator/planted.py", "eval")
     with guard.isolated():
         time.monotonic()
         with pytest.raises(SimulationLeak, match=r"dynafs\.coordinator\.planted used"):
-            eval(code, {**names, "__name__": "dynafs.coordinator.planted"})
-    eval(code, {**names, "__name__": "dynafs.coordinator.planted"})
+            eval(code, {**names, "__name__": "dynafs.cluster.coordinator.planted"})
+    eval(code, {**names, "__name__": "dynafs.cluster.coordinator.planted"})
 
 
 def test_end_of_a_life_takes_its_tasks_along() -> None:

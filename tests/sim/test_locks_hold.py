@@ -2,9 +2,9 @@
 
 import pytest
 
-from dynafs.files import FileName
-from dynafs.files.history.changes import Purge
-from dynafs.files.versioning import DefaultRetention, RetentionMode
+from dynafs.core.files import FileName
+from dynafs.core.files.history.changes import Purge
+from dynafs.core.files.versioning import DefaultRetention, RetentionMode
 from dynafs.sim.checks.locks_hold import LocksHold
 from dynafs.sim.client import SimClient
 from dynafs.sim.environment.options import WorldOptions

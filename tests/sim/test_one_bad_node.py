@@ -5,9 +5,9 @@ from contextlib import suppress
 
 import pytest
 
+from dynafs.core.files import BucketPolicy, FileName
 from dynafs.errors import NotFound, WriteQuorumLost
-from dynafs.files import BucketPolicy, FileName
-from dynafs.gateway import BodyInfo, QuorumOverride, Write
+from dynafs.objects.gateway import BodyInfo, QuorumOverride, Write
 from dynafs.sim.client import pieces_of
 from tests.sim.test_round_trips import PATHS, delete, listed, on_three_nodes, prepare, put, seconds
 

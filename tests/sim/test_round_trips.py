@@ -5,15 +5,15 @@ from collections import Counter
 
 import pytest
 
-from dynafs.catalog.versions import START
-from dynafs.files import FileName
-from dynafs.files.quota import Quota
-from dynafs.files.versioning import VersioningMode
-from dynafs.files.write_condition import IF_ABSENT, WriteCondition
-from dynafs.gateway import Attributes, BodyInfo, CopySource, Write
+from dynafs.core.files import FileName
+from dynafs.core.files.quota import Quota
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.core.files.write_condition import IF_ABSENT, WriteCondition
+from dynafs.core.wire.messages.listings import ListRanges, ListRecords, ReadRows
+from dynafs.objects.catalog.versions import START
+from dynafs.objects.gateway import Attributes, BodyInfo, CopySource, Write
 from dynafs.sim.client import pieces_of
 from dynafs.sim.environment.world import CHUNK_SIZE_BYTES
-from dynafs.wire.messages.listings import ListRanges, ListRecords, ReadRows
 from tools.bench.counted_cluster import with_cluster
 
 PATHS = [f"f{number}" for number in range(9)]

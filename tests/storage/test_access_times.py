@@ -6,12 +6,12 @@ import sys
 
 import pytest
 
-from dynafs.storage.index.table_spans import Table
-from dynafs.storage.posix_disk import PosixSegments
+from dynafs.local.storage.index.table_spans import Table
+from dynafs.local.storage.posix_disk import PosixSegments
 
 READ_AS_ANOTHER_USER = """
 import os, pathlib
-from dynafs.storage.posix_disk import PosixSegments
+from dynafs.local.storage.posix_disk import PosixSegments
 os.seteuid(65534)
 print(PosixSegments(pathlib.Path()).open(1).read_into(memoryview(bytearray(9)), 0))
 """

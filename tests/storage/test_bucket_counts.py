@@ -6,21 +6,21 @@ import random
 import msgspec
 import pytest
 
-from dynafs.causality import Stamp
 from dynafs.config import StorageSettings
-from dynafs.files import Record, Version, VersionKind
-from dynafs.files.version import EMPTY
-from dynafs.ports import Usage
-from dynafs.ring import BRANCH_LEAVES, file_hash, leaf_of
+from dynafs.core.causality import Stamp
+from dynafs.core.files import Record, Version, VersionKind
+from dynafs.core.files.version import EMPTY
+from dynafs.core.ring import BRANCH_LEAVES, file_hash, leaf_of
+from dynafs.core.wire.messages.listings import COUNTED_SLICES
+from dynafs.core.wire.records import decode_record, encode_record
+from dynafs.local.ports import Usage
+from dynafs.local.storage import LocalStore
+from dynafs.local.storage.directory import DataDirectory
+from dynafs.local.storage.offline_repair import rebuild_index
 from dynafs.sim.environment.disk import DiskConditions, SimDisk
 from dynafs.sim.environment.loop import Life, run_virtually
 from dynafs.sim.environment.medium import Platter
 from dynafs.sim.guard import isolated
-from dynafs.storage import LocalStore
-from dynafs.storage.directory import DataDirectory
-from dynafs.storage.offline_repair import rebuild_index
-from dynafs.wire.messages.listings import COUNTED_SLICES
-from dynafs.wire.records import decode_record, encode_record
 from tests.support.disks import SETTINGS
 
 BUCKETS = ("a", "ab", "b")

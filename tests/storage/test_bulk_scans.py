@@ -4,13 +4,13 @@ from contextlib import closing
 
 import pytest
 
-from dynafs.causality import Stamp
-from dynafs.files import Record, Version, VersionKind
-from dynafs.storage.index import scans
-from dynafs.storage.index.listing_rows import add_listing_row
-from dynafs.storage.index.rocks_index import RocksIndex
-from dynafs.wire.messages.listings import PathRange
-from dynafs.wire.records import encode_record
+from dynafs.core.causality import Stamp
+from dynafs.core.files import Record, Version, VersionKind
+from dynafs.core.wire.messages.listings import PathRange
+from dynafs.core.wire.records import encode_record
+from dynafs.local.storage.index import scans
+from dynafs.local.storage.index.listing_rows import add_listing_row
+from dynafs.local.storage.index.rocks_index import RocksIndex
 from tests.support.store_rows import rocks_family
 
 pytestmark = pytest.mark.everyday

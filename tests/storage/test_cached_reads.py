@@ -12,7 +12,7 @@ MOUNTS = {
 #: The file has a hole, which no cache holds, between two written ranges.
 READS = """
 from pathlib import Path
-from dynafs.storage.posix_disk import PosixSegments
+from dynafs.local.storage.posix_disk import PosixSegments
 segments = PosixSegments(Path("data"))
 written = segments.create(1)
 for offset in (0, 8 << 20):

@@ -3,8 +3,8 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.storage import chunk_checksums
-from dynafs.storage.chunk_checksums import BLOCK_COUNT, ChunkChecksums
+from dynafs.local.storage import chunk_checksums
+from dynafs.local.storage.chunk_checksums import BLOCK_COUNT, ChunkChecksums
 
 
 @given(st.binary(min_size=1, max_size=300), st.data())

@@ -5,8 +5,8 @@ import os
 
 import pytest
 
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import ChunkMissing
-from dynafs.wire.segments import chunk_id_of
 
 pytestmark = pytest.mark.everyday
 

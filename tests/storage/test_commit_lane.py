@@ -8,15 +8,15 @@ import pytest
 import structlog
 
 from dynafs.config import StorageSettings
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import DynafsError, StoreError, StoreFailed, StoreFull
-from dynafs.ports.progress import PEER_POSITION_FACT
+from dynafs.local.ports.progress import PEER_POSITION_FACT
+from dynafs.local.storage import LocalStore
+from dynafs.local.storage.commit_lane import CommitLane
+from dynafs.local.storage.posix_disk import ThreadWorker
 from dynafs.sim.environment.disk import DiskConditions, SimDisk
 from dynafs.sim.environment.loop import Life, run_virtually
 from dynafs.sim.environment.medium import Platter
-from dynafs.storage import LocalStore
-from dynafs.storage.commit_lane import CommitLane
-from dynafs.storage.posix_disk import ThreadWorker
-from dynafs.wire.segments import chunk_id_of
 from tests.support.waiting import WAIT_S_MAX
 
 pytestmark = pytest.mark.everyday

@@ -6,14 +6,14 @@ import random
 import pytest
 
 from dynafs.config import StorageSettings
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import ChunkMissing, StoreError
+from dynafs.local.storage import LocalStore
 from dynafs.sim.checks.segments import saved_bytes_on
 from dynafs.sim.environment.disk import DiskConditions, SimDisk
 from dynafs.sim.environment.loop import Life, run_virtually
 from dynafs.sim.environment.medium import Platter
 from dynafs.sim.guard import isolated
-from dynafs.storage import LocalStore
-from dynafs.wire.segments import chunk_id_of
 from tests.support.compression import text
 
 UPLOAD = b"u" * 16

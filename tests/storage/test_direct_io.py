@@ -10,13 +10,13 @@ from pathlib import Path
 import pytest
 
 from dynafs.config import StorageSettings
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import StoreFull
-from dynafs.storage import direct_io
-from dynafs.storage.direct_io import ALIGNMENT_BYTES, BODY_SIZE_BYTES_MIN, BUFFER_SIZE_BYTES
-from dynafs.storage.disk import ChunkPlace
-from dynafs.storage.posix_disk import PosixSegments
-from dynafs.storage.segments import SegmentFiles
-from dynafs.wire.segments import chunk_id_of
+from dynafs.local.storage import direct_io
+from dynafs.local.storage.direct_io import ALIGNMENT_BYTES, BODY_SIZE_BYTES_MIN, BUFFER_SIZE_BYTES
+from dynafs.local.storage.disk import ChunkPlace
+from dynafs.local.storage.posix_disk import PosixSegments
+from dynafs.local.storage.segments import SegmentFiles
 from tests.storage.test_segments import is_cached
 from tests.support.disks import PosixBox
 

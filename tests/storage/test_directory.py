@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from dynafs.config import StorageSettings
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import StoreRefused
-from dynafs.storage.directory import DataDirectory
-from dynafs.storage.offline_repair import rebuild_index, set_index_aside
-from dynafs.wire.segments import chunk_id_of
+from dynafs.local.storage.directory import DataDirectory
+from dynafs.local.storage.offline_repair import rebuild_index, set_index_aside
 
 UPLOAD = b"u" * 16
 

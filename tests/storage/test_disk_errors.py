@@ -50,7 +50,7 @@ async def test_refused_append_means_full_and_leaves_no_segment(posix_box, monkey
     store = posix_box.open()
     monkeypatch.setattr(os, "pwritev", failing(number))
     # After this time the ballast grows back, and the disk no longer counts as full.
-    monkeypatch.setattr("dynafs.storage.ballast.HOLD_S", math.inf)
+    monkeypatch.setattr("dynafs.local.storage.ballast.HOLD_S", math.inf)
     with pytest.raises(StoreFull):
         await put(store, b"body")
     assert store.segment_sizes() == {}

@@ -11,9 +11,9 @@ from itertools import count
 
 import pytest
 
+from dynafs.core.ring import LEAF_COUNT
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import StoreError
-from dynafs.ring import LEAF_COUNT
-from dynafs.wire.segments import chunk_id_of
 from tests.support.lane_faults import Faults
 from tests.support.waiting import until
 

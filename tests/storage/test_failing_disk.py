@@ -11,11 +11,11 @@ from queue import SimpleQueue
 
 import pytest
 
+from dynafs.core.ring import LEAF_COUNT
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import StoreError, StoreFailed
-from dynafs.ring import LEAF_COUNT
-from dynafs.storage import LocalStore
-from dynafs.storage.disk import Batch
-from dynafs.wire.segments import chunk_id_of
+from dynafs.local.storage import LocalStore
+from dynafs.local.storage.disk import Batch
 from tests.support.waiting import WAIT_S_MAX, until, until_equal
 
 UPLOAD = b"u" * 16
@@ -135,7 +135,7 @@ async def test_failed_attempts_to_reopen_are_not_logged_as_bugs(posix_box, event
         if failures:
             raise failures.pop()
 
-    monkeypatch.setattr("dynafs.storage.index.rocks_index.REOPEN_EVERY_S", 0.01)
+    monkeypatch.setattr("dynafs.local.storage.index.rocks_index.REOPEN_EVERY_S", 0.01)
     monkeypatch.setattr(posix_box.rows.index, "on_reopened", fail_twice)
     with failing_writes(), pytest.raises(StoreError):
         await store.put_record(b"b\0lost", b"lost")

@@ -7,13 +7,13 @@ from contextlib import closing
 import pytest
 
 from dynafs.errors import ChunkMismatch, StoreError
-from dynafs.ports.progress import Position
+from dynafs.local.ports.progress import Position
+from dynafs.local.storage.directory import is_in_use
+from dynafs.local.storage.held_index import hold_index, release_index
+from dynafs.local.storage.position_file import PositionFile
+from dynafs.local.storage.posix_disk import PosixSegments
+from dynafs.local.storage.recovery import scan_segment
 from dynafs.sim.environment.loop import run_virtually
-from dynafs.storage.directory import is_in_use
-from dynafs.storage.held_index import hold_index, release_index
-from dynafs.storage.position_file import PositionFile
-from dynafs.storage.posix_disk import PosixSegments
-from dynafs.storage.recovery import scan_segment
 from tests.storage.test_store import put
 from tests.support.disks import SimBox
 from tests.support.overtaking import overtake

@@ -14,13 +14,13 @@ import pytest
 from rocksdict import BlockBasedOptions, Options, Rdict
 
 from dynafs.errors import StoreFailed
-from dynafs.storage.disk import FAMILIES, NotCached
-from dynafs.storage.index.rocks_index import RocksIndex
+from dynafs.local.storage.disk import FAMILIES, NotCached
+from dynafs.local.storage.index.rocks_index import RocksIndex
 from tests.support.store_rows import rocks_family, table_files
 from tests.support.waiting import WAIT_S_MAX, until
 
 KIB = 1 << 10
-WATCH = "dynafs.storage.index.page_cache_watch"
+WATCH = "dynafs.local.storage.index.page_cache_watch"
 
 
 def write(index: RocksIndex, rows: dict[bytes, bytes | None]) -> None:
@@ -150,7 +150,7 @@ async def test_rows_that_wait_for_the_disk_are_limited(posix_box, monkeypatch: p
     rocks_family(index, "records").flush()
     load = index.load
     monkeypatch.setattr(index, "load", lambda *arguments: is_released.wait(WAIT_S_MAX) and load(*arguments))
-    monkeypatch.setattr("dynafs.storage.row_loader.WAITING_ROWS_MAX", 2)
+    monkeypatch.setattr("dynafs.local.storage.row_loader.WAITING_ROWS_MAX", 2)
     first, second, third = (store.load_record(key) for key in keys[:3])
     with pytest.raises(StoreFailed, match="the index is too slow"):
         await third

@@ -8,10 +8,10 @@ import pytest
 from rocksdict import Rdict
 
 from dynafs.errors import StoreFull
-from dynafs.storage.disk import FAMILIES
-from dynafs.storage.index import rocks_index
-from dynafs.storage.index.read_only_index import ReadOnlyIndex
-from dynafs.storage.index.rocks_index import RocksIndex
+from dynafs.local.storage.disk import FAMILIES
+from dynafs.local.storage.index import rocks_index
+from dynafs.local.storage.index.read_only_index import ReadOnlyIndex
+from dynafs.local.storage.index.rocks_index import RocksIndex
 from tests.support.store_rows import rocks_family
 
 
@@ -75,7 +75,7 @@ def compact(index, tmp_path, monkeypatch):
     """Return a function that compacts all records on a disk without free space, and returns the largest size that the
     ballast kept meanwhile."""
     monkeypatch.setattr(rocks_index, "REOPEN_EVERY_S", 0.0)
-    monkeypatch.setattr("dynafs.storage.ballast.HOLD_S", 0.0)
+    monkeypatch.setattr("dynafs.local.storage.ballast.HOLD_S", 0.0)
     write(index)
 
     def run(step=lambda: None) -> int:

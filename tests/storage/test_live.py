@@ -5,16 +5,16 @@ import random
 
 import pytest
 
-from dynafs.causality import Stamp
+from dynafs.core.causality import Stamp
+from dynafs.core.files import Record, Version, VersionKind
+from dynafs.core.wire.messages.listings import PathRange
+from dynafs.core.wire.records import encode_record, listing_row
 from dynafs.errors import StoreCorrupt
-from dynafs.files import Record, Version, VersionKind
+from dynafs.local.storage.disk import Batch
+from dynafs.local.storage.index.family_scanner import BRIEF_MARKS_MAX
+from dynafs.local.storage.index.listing_rows import add_listing_row, build_listing_rows
+from dynafs.local.storage.index.scans import list_ranges, list_records
 from dynafs.sim.environment.medium import Platter, PlatterIndex
-from dynafs.storage.disk import Batch
-from dynafs.storage.index.family_scanner import BRIEF_MARKS_MAX
-from dynafs.storage.index.listing_rows import add_listing_row, build_listing_rows
-from dynafs.storage.index.scans import list_ranges, list_records
-from dynafs.wire.messages.listings import PathRange
-from dynafs.wire.records import encode_record, listing_row
 
 FILE, TOMBSTONE = (
     encode_record(Record.of({}, [Version(Stamp(1, "a"), kind, inline=b"contents")])) for kind in VersionKind

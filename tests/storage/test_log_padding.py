@@ -9,14 +9,14 @@ import pytest
 
 from dynafs.admin.export.source import Source
 from dynafs.errors import StoreCorrupt
-from dynafs.ports.progress import Position
-from dynafs.storage.checkpoints import read_all_rows
-from dynafs.storage.index import log_padding
-from dynafs.storage.index.log_padding import BLOCK_BYTES, PADDING_BYTES
-from dynafs.storage.index.read_only_index import ReadOnlyIndex
-from dynafs.storage.index.rocks_index import RocksIndex
-from dynafs.storage.position_file import PositionFile
-from dynafs.storage.progress import run_key
+from dynafs.local.ports.progress import Position
+from dynafs.local.storage.checkpoints import read_all_rows
+from dynafs.local.storage.index import log_padding
+from dynafs.local.storage.index.log_padding import BLOCK_BYTES, PADDING_BYTES
+from dynafs.local.storage.index.read_only_index import ReadOnlyIndex
+from dynafs.local.storage.index.rocks_index import RocksIndex
+from dynafs.local.storage.position_file import PositionFile
+from dynafs.local.storage.progress import run_key
 from tests.support.store_rows import exported_index, rocks_family
 
 MIB = 1 << 20

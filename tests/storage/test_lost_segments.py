@@ -5,8 +5,8 @@ import shutil
 
 import pytest
 
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import StoreFailed
-from dynafs.wire.segments import chunk_id_of
 
 
 async def put(store):

@@ -4,13 +4,13 @@ import asyncio
 
 import pytest
 
-from dynafs.causality import Stamp
-from dynafs.files import Record, Version, VersionKind
-from dynafs.files.history.fields import History, Note
-from dynafs.files.name import common_prefix
-from dynafs.storage.index import scans
-from dynafs.wire.messages.listings import COUNTED_SLICES, PathRange
-from dynafs.wire.records import encode_record
+from dynafs.core.causality import Stamp
+from dynafs.core.files import Record, Version, VersionKind
+from dynafs.core.files.history.fields import History, Note
+from dynafs.core.files.name import common_prefix
+from dynafs.core.wire.messages.listings import COUNTED_SLICES, PathRange
+from dynafs.core.wire.records import encode_record
+from dynafs.local.storage.index import scans
 
 
 def record(kind=VersionKind.TOMBSTONE, history=None):

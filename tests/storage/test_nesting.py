@@ -6,14 +6,14 @@ import sys
 
 import pytest
 
-from dynafs.storage.directory import DataDirectory
-from dynafs.storage.nesting import why_not_erasable
+from dynafs.local.storage.directory import DataDirectory
+from dynafs.local.storage.nesting import why_not_erasable
 
 pytestmark = pytest.mark.everyday
 
 SEARCH = """
 import pathlib, sys
-from dynafs.storage.nesting import why_not_erasable
+from dynafs.local.storage.nesting import why_not_erasable
 print(why_not_erasable(pathlib.Path(sys.argv[1]), pathlib.Path(sys.argv[1]), "a", ()), end="")
 """
 

@@ -7,9 +7,9 @@ from contextlib import closing, contextmanager
 
 import pytest
 
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import StoreError, StoreFull
-from dynafs.storage.index.read_only_index import ReadOnlyIndex
-from dynafs.wire.segments import chunk_id_of
+from dynafs.local.storage.index.read_only_index import ReadOnlyIndex
 from tests.support.waiting import until
 
 BODY, KEY = os.urandom(50_000), b"b\0p"

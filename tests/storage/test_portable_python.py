@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from dynafs.storage.cached_read import read_cached
+from dynafs.local.storage.cached_read import read_cached
 from tests.support.file_requests import put
 
 

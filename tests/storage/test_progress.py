@@ -7,10 +7,10 @@ from contextlib import asynccontextmanager
 import pytest
 
 from dynafs.config import StorageSettings
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import StoreFailed
-from dynafs.storage import open_store_in
-from dynafs.storage.directory import DataDirectory
-from dynafs.wire.segments import chunk_id_of
+from dynafs.local.storage import open_store_in
+from dynafs.local.storage.directory import DataDirectory
 from tests.support.live_files import copy_live, current_manifest
 from tests.support.waiting import until_equal
 

@@ -12,10 +12,10 @@ import pytest
 from rocksdict import BlockBasedOptions, DBCompressionType, Options, Rdict
 
 from dynafs.errors import StoreFailed
-from dynafs.storage.disk import ScanTooLong
-from dynafs.storage.index import read_ahead, resident_rows, table_spans
-from dynafs.storage.index.read_only_index import ReadOnlyIndex
-from dynafs.storage.index.rocks_index import RocksIndex
+from dynafs.local.storage.disk import ScanTooLong
+from dynafs.local.storage.index import read_ahead, resident_rows, table_spans
+from dynafs.local.storage.index.read_only_index import ReadOnlyIndex
+from dynafs.local.storage.index.rocks_index import RocksIndex
 from tests.support.store_rows import rocks_family
 
 KIB, MIB = 1 << 10, 1 << 20

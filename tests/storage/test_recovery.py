@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
+from dynafs.core.wire.segments import chunk_id_of, encode_entry_header
 from dynafs.errors import ChunkCorrupt, ChunkMissing
+from dynafs.local.storage.disk import ChunkPlace
+from dynafs.local.storage.index.rocks_index import RocksIndex
+from dynafs.local.storage.posix_disk import PosixSegments
+from dynafs.local.storage.recovery import rebuild, recover, scan_segment
 from dynafs.sim.environment.loop import run_virtually
-from dynafs.storage.disk import ChunkPlace
-from dynafs.storage.index.rocks_index import RocksIndex
-from dynafs.storage.posix_disk import PosixSegments
-from dynafs.storage.recovery import rebuild, recover, scan_segment
-from dynafs.wire.segments import chunk_id_of, encode_entry_header
 from tests.support.disks import SimBox
 
 pytestmark = pytest.mark.everyday

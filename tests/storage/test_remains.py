@@ -1,7 +1,7 @@
 """An error of the file system must not pass for the absence of what stops garbage collection."""
 
-from dynafs.storage.directory import LOSS_FILE
-from dynafs.storage.remains import Remains
+from dynafs.local.storage.directory import LOSS_FILE
+from dynafs.local.storage.remains import Remains
 
 
 def displace_index(folder):

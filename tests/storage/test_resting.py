@@ -5,10 +5,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from dynafs.ports.progress import Position
-from dynafs.storage.activity import DiskActivity
-from dynafs.storage.index.rocks_index import RocksIndex
-from dynafs.storage.position_file import PositionFile
+from dynafs.local.ports.progress import Position
+from dynafs.local.storage.activity import DiskActivity
+from dynafs.local.storage.index.rocks_index import RocksIndex
+from dynafs.local.storage.position_file import PositionFile
 
 pytestmark = pytest.mark.everyday
 

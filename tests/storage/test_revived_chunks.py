@@ -7,10 +7,10 @@ from itertools import count
 
 import pytest
 
-from dynafs.ports.rows import GUESSED_MS
+from dynafs.core.wire.segments import chunk_id_of, encode_entry_header
+from dynafs.local.ports.rows import GUESSED_MS
+from dynafs.local.storage.posix_disk import PosixSegments
 from dynafs.sim.environment.loop import run_virtually
-from dynafs.storage.posix_disk import PosixSegments
-from dynafs.wire.segments import chunk_id_of, encode_entry_header
 from tests.support.disks import SimBox
 
 pytestmark = pytest.mark.everyday

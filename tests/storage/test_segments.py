@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from dynafs.storage.disk import ChunkPlace
-from dynafs.storage.posix_disk import PosixSegments
-from dynafs.storage.segment_writer import EVICTED_SIZE_BYTES_MIN
-from dynafs.storage.segments import PREALLOCATED_SIZE_BYTES, SegmentFiles
+from dynafs.local.storage.disk import ChunkPlace
+from dynafs.local.storage.posix_disk import PosixSegments
+from dynafs.local.storage.segment_writer import EVICTED_SIZE_BYTES_MIN
+from dynafs.local.storage.segments import PREALLOCATED_SIZE_BYTES, SegmentFiles
 
 pytestmark = pytest.mark.everyday
 

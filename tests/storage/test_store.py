@@ -8,9 +8,9 @@ import os
 
 import pytest
 
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import ChunkCorrupt, ChunkMismatch, ChunkMissing
-from dynafs.storage import LocalStore
-from dynafs.wire.segments import chunk_id_of
+from dynafs.local.storage import LocalStore
 
 pytestmark = pytest.mark.everyday
 

@@ -15,19 +15,19 @@ from dynafs.cli.operating.encryption import new_key
 from dynafs.cli.spec.secret_files import replace_file
 from dynafs.client import DynafsClient
 from dynafs.errors import StoreCorrupt, StoreRefused
-from dynafs.ports.progress import Position
-from dynafs.storage import held_index
-from dynafs.storage.checkpoints import CheckpointWriter
-from dynafs.storage.directory import DataDirectory, locked, make_durably, write_durably
-from dynafs.storage.index.rocks_index import RocksIndex
-from dynafs.storage.index_asides import bring_back, move_aside
-from dynafs.storage.index_home import draft_copy, move_index
-from dynafs.storage.loss_file import PosixLossFile
-from dynafs.storage.offline_repair import restore_checkpoint
-from dynafs.storage.position_file import PositionFile
-from dynafs.storage.posix_disk import PosixSegments
-from dynafs.storage.progress import run_key
-from dynafs.storage.remains import Remains
+from dynafs.local.ports.progress import Position
+from dynafs.local.storage import held_index
+from dynafs.local.storage.checkpoints import CheckpointWriter
+from dynafs.local.storage.directory import DataDirectory, locked, make_durably, write_durably
+from dynafs.local.storage.index.rocks_index import RocksIndex
+from dynafs.local.storage.index_asides import bring_back, move_aside
+from dynafs.local.storage.index_home import draft_copy, move_index
+from dynafs.local.storage.loss_file import PosixLossFile
+from dynafs.local.storage.offline_repair import restore_checkpoint
+from dynafs.local.storage.position_file import PositionFile
+from dynafs.local.storage.posix_disk import PosixSegments
+from dynafs.local.storage.progress import run_key
+from dynafs.local.storage.remains import Remains
 from tests.storage.test_store import put
 from tests.support.disks import SETTINGS
 from tests.support.synced_files import SyncedFiles

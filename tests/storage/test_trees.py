@@ -5,10 +5,10 @@ import random
 
 import pytest
 
-from dynafs.ports import Reference
-from dynafs.ring import BRANCH_LEAVES, LEAF_COUNT, file_hash, leaf_of
-from dynafs.wire.records import record_digest
-from dynafs.wire.segments import chunk_id_of
+from dynafs.core.ring import BRANCH_LEAVES, LEAF_COUNT, file_hash, leaf_of
+from dynafs.core.wire.records import record_digest
+from dynafs.core.wire.segments import chunk_id_of
+from dynafs.local.ports import Reference
 
 UPLOADS = (b"u" * 16, b"v" * 16)
 SPANS = (LEAF_COUNT, 1024, BRANCH_LEAVES, 8, 1)

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from dynafs.certificates.stored import authority_in
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.machine.inheritance import public_key_in
 from dynafs.errors import DynafsError
-from dynafs.storage.directory import DataDirectory
+from dynafs.local.certificates.stored import authority_in
+from dynafs.local.storage.directory import DataDirectory
 
 pytestmark = pytest.mark.everyday
 

@@ -6,8 +6,8 @@ import pytest
 
 from dynafs.config import StorageSettings
 from dynafs.errors import StoreFull
+from dynafs.local.storage.watermarks import FREE_SPACE_VALID_S, Watermarks
 from dynafs.sim.environment.loop import run_virtually
-from dynafs.storage.watermarks import FREE_SPACE_VALID_S, Watermarks
 
 pytestmark = pytest.mark.everyday
 

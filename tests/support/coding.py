@@ -2,8 +2,8 @@
 
 from dynafs.api.operating.ring_changes import RingChange, SetCode, SetZone
 from dynafs.client import DynafsClient
-from dynafs.replica.chunks import ChunkService
-from dynafs.ring.fragments import CODE, is_codable, is_fragment
+from dynafs.cluster.replica.chunks import ChunkService
+from dynafs.core.ring.fragments import CODE, is_codable, is_fragment
 from tests.support.local_cluster import LocalCluster
 from tests.support.waiting import until
 

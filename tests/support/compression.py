@@ -3,8 +3,8 @@
 import random
 
 from dynafs.background.compaction.job import Compactor
-from dynafs.jobs.job import JobRegistry
-from dynafs.jobs.throttle import Throttle
+from dynafs.cluster.jobs.job import JobRegistry
+from dynafs.cluster.jobs.throttle import Throttle
 from dynafs.system import SystemClock
 from tests.support.waiting import until
 

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 from dynafs.config import StorageSettings
+from dynafs.local.storage import LocalStore, open_store_in
+from dynafs.local.storage.directory import DataDirectory
 from dynafs.sim.environment.disk import DiskConditions, SimDisk
 from dynafs.sim.environment.loop import Life
 from dynafs.sim.environment.medium import Platter
-from dynafs.storage import LocalStore, open_store_in
-from dynafs.storage.directory import DataDirectory
 from dynafs.system import SystemClock
 from tests.support.store_rows import StoreRows
 

@@ -5,7 +5,7 @@ import runpy
 import signal
 import sys
 
-from dynafs.membership import RingRegister
+from dynafs.cluster.membership import RingRegister
 
 VARIABLE = "TESTS_DIE_AT_RING_VERSION"
 

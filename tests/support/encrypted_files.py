@@ -4,8 +4,8 @@ import os
 from contextlib import asynccontextmanager
 
 from dynafs.client import DynafsClient
-from dynafs.files import FileName
-from dynafs.gateway import BodyInfo, Encryption, Write
+from dynafs.core.files import FileName
+from dynafs.objects.gateway import BodyInfo, Encryption, Write
 from tests.support.local_cluster import LocalCluster
 
 MASTER_KEY, CUSTOMER_KEY = os.urandom(32), b"thirty-two characters of a key.."

@@ -21,4 +21,4 @@ async def turn_encryption_on(cluster: LocalCluster, for_all: bool = False) -> No
 
 def shorten_settings_cache(monkeypatch) -> None:
     """Make a change of a bucket's default quick. Call it before the bucket is used."""
-    monkeypatch.setattr("dynafs.catalog.bucket_settings.LIFETIME_S", 0.1)
+    monkeypatch.setattr("dynafs.objects.catalog.bucket_settings.LIFETIME_S", 0.1)

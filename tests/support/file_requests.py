@@ -2,8 +2,8 @@
 
 from aiohttp import ClientSession
 
-from dynafs.files import FileName
-from dynafs.wire.records import decode_record
+from dynafs.core.files import FileName
+from dynafs.core.wire.records import decode_record
 from tests.support.local_cluster import LocalCluster
 
 

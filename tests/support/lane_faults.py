@@ -3,8 +3,8 @@
 import errno
 import threading
 
-from dynafs.storage.index import rocks_index
-from dynafs.storage.posix_disk import PosixFile, PosixSegments
+from dynafs.local.storage.index import rocks_index
+from dynafs.local.storage.posix_disk import PosixFile, PosixSegments
 from tests.support.waiting import WAIT_S_MAX
 
 FILE_STEPS = {PosixFile: ("write", "sync", "release_preallocated"), PosixSegments: ("create", "truncate", "remove")}

@@ -10,6 +10,8 @@ import msgspec
 import pytest
 from aiohttp import ClientSession
 
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.membership.peer_watch import CHECK_INTERVAL_S
 from dynafs.config import (
     ClusterSettings,
     HealingSettings,
@@ -21,8 +23,6 @@ from dynafs.config import (
     TimeoutSettings,
     check_settings,
 )
-from dynafs.jobs.job import Job
-from dynafs.membership.peer_watch import CHECK_INTERVAL_S
 from dynafs.node import Node
 from tests.support.patience import ShortWaits
 from tests.support.ports import free_port

@@ -8,25 +8,25 @@ from contextlib import contextmanager
 import msgspec
 
 from dynafs.config import PeerSettings, TimeoutSettings
+from dynafs.core.wire.handshake import WIRE_VERSION, Hello
+from dynafs.core.wire.identity import Identity
+from dynafs.core.wire.messages.chunks import ChunkReply, ReadChunk, StoreChunk
+from dynafs.core.wire.messages.codec import Request
+from dynafs.core.wire.messages.message import Stored
+from dynafs.core.wire.messages.records import ReadRecord, RecordReply, ScanRecords
+from dynafs.core.wire.messages.trees import CompareRecords
 from dynafs.errors import NotFound
-from dynafs.peers import PeerListener, PeerPool
-from dynafs.peers.caller import CallerConnection
-from dynafs.peers.credentials import Credentials, Judge
-from dynafs.peers.listener import ListenerConnection
-from dynafs.peers.strangers import PAUSE_S_MIN, Strangers
-from dynafs.ports import Answer
+from dynafs.local.peers import PeerListener, PeerPool
+from dynafs.local.peers.caller import CallerConnection
+from dynafs.local.peers.credentials import Credentials, Judge
+from dynafs.local.peers.listener import ListenerConnection
+from dynafs.local.peers.strangers import PAUSE_S_MIN, Strangers
+from dynafs.local.ports import Answer
 from dynafs.sim.environment.loop import Life
 from dynafs.sim.environment.network import Network, NetworkConditions
 from dynafs.sim.environment.peers import SimPeers
 from dynafs.sim.environment.trace import Trace
 from dynafs.system import SystemClock
-from dynafs.wire.handshake import WIRE_VERSION, Hello
-from dynafs.wire.identity import Identity
-from dynafs.wire.messages.chunks import ChunkReply, ReadChunk, StoreChunk
-from dynafs.wire.messages.codec import Request
-from dynafs.wire.messages.message import Stored
-from dynafs.wire.messages.records import ReadRecord, RecordReply, ScanRecords
-from dynafs.wire.messages.trees import CompareRecords
 from tests.support.ports import free_port
 from tests.support.waiting import WAIT_S_MAX, until_equal
 

@@ -3,9 +3,9 @@
 import os
 
 from dynafs.background.garbage_collection import backstop
+from dynafs.cluster.membership import rollback_watch
+from dynafs.cluster.replica import disk_gate
 from dynafs.config.time_limits import TimeLimits
-from dynafs.membership import rollback_watch
-from dynafs.replica import disk_gate
 
 #: Set for forked nodes that have these timeouts.
 VARIABLE = "TESTS_WITH_PATIENCE"

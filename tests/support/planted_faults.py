@@ -5,10 +5,10 @@ import msgspec
 
 from dynafs.admin.survey.node_health import HealthSurvey
 from dynafs.background.compaction.job import Compactor
-from dynafs.coordinator.stripes.read import StripeReader
-from dynafs.peers.lanes import Dialer
-from dynafs.ports import Answer
-from dynafs.ring.fragments import DATA_SLOTS, slot_of
+from dynafs.cluster.coordinator.stripes.read import StripeReader
+from dynafs.core.ring.fragments import DATA_SLOTS, slot_of
+from dynafs.local.peers.lanes import Dialer
+from dynafs.local.ports import Answer
 
 #: Python code that imitates an aiohttp which has renamed something that a node needs.
 OTHER_AIOHTTP = "from aiohttp import web; del web.BaseRequest._prepare_hook"

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from dynafs.wire.records import decode_record
+from dynafs.core.wire.records import decode_record
 from tests.support.local_cluster import REQUEST_S
 from tests.support.patience import set_wait_after_loss
 from tests.support.waiting import until

@@ -7,7 +7,7 @@ from contextlib import contextmanager, suppress
 
 import pytest
 
-from dynafs.storage.index.rocks_index import RocksIndex
+from dynafs.local.storage.index.rocks_index import RocksIndex
 
 
 @contextmanager

@@ -8,9 +8,9 @@ import asyncio
 import random
 import time
 
-from dynafs.jobs.job import Job
-from dynafs.peers.connection import FramedConnection
-from dynafs.storage.posix_disk import PosixDisk, ThreadWorker
+from dynafs.cluster.jobs.job import Job
+from dynafs.local.peers.connection import FramedConnection
+from dynafs.local.storage.posix_disk import PosixDisk, ThreadWorker
 from dynafs.system import SystemClock
 
 #: Set for the commands that tests fork.

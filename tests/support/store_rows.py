@@ -7,10 +7,10 @@ import pytest
 
 from dynafs.admin.export.source import Source
 from dynafs.errors import StoreError
-from dynafs.storage import LocalStore
-from dynafs.storage.disk import Batch, Index
-from dynafs.storage.index.read_only_index import ReadOnlyIndex
-from dynafs.storage.index.rocks_index import RocksIndex
+from dynafs.local.storage import LocalStore
+from dynafs.local.storage.disk import Batch, Index
+from dynafs.local.storage.index.read_only_index import ReadOnlyIndex
+from dynafs.local.storage.index.rocks_index import RocksIndex
 
 TREE_FAMILIES = ("by_partition", "trees")
 

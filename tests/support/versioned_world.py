@@ -4,11 +4,11 @@ import asyncio
 from collections import Counter
 from functools import partial
 
-from dynafs.files import FileName
-from dynafs.files.versioning import VersioningMode
-from dynafs.gateway import BodyInfo, Write
-from dynafs.gateway.authorization import ROOT_KEY
-from dynafs.gateway.history import START, Restore
+from dynafs.core.files import FileName
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.objects.gateway import BodyInfo, Write
+from dynafs.objects.gateway.authorization import ROOT_KEY
+from dynafs.objects.gateway.history import START, Restore
 from dynafs.sim.environment.loop import run_virtually
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.trace import Trace

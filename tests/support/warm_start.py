@@ -3,12 +3,13 @@
 import importlib
 from functools import cache
 
+from dynafs.ring import Member
+
 import dynafs.node
 from dynafs.config.sections import ClusterSettings, fields_of
 from dynafs.http.native.route_table import RESOURCES
 from dynafs.http.page import Page
 from dynafs.http.routing.parameters import query_fields
-from dynafs.ring import Member
 
 #: Libraries import these at their first use.
 LATE_IMPORTS = ("encodings.idna", "cryptography.hazmat.backends.openssl")

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from dynafs.ring import file_hash
+from dynafs.core.ring import file_hash
 from dynafs.sim.checks.history import History
 from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.stage import Stage

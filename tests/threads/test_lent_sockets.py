@@ -7,7 +7,7 @@ import threading
 
 import pytest
 
-from dynafs.threads.sockets import LENT_MAX, LentSocket, arrived_bytes, lend
+from dynafs.local.threads.sockets import LENT_MAX, LentSocket, arrived_bytes, lend
 
 pytestmark = pytest.mark.everyday
 

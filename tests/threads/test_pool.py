@@ -8,9 +8,9 @@ import threading
 import pytest
 
 from dynafs.config import cgroups
+from dynafs.local.threads import pool
+from dynafs.local.threads.pool import HANDED_SIZE_BYTES_MIN, OWNER, Pool, compute
 from dynafs.sim.environment.loop import run_virtually
-from dynafs.threads import pool
-from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN, OWNER, Pool, compute
 
 pytestmark = pytest.mark.everyday
 

@@ -5,15 +5,15 @@ import time
 
 from aiohttp import ClientSession
 
-from dynafs.files import FileName
-from dynafs.gateway import BodyInfo, Write
+from dynafs.cluster.timing.hedging import BURST, LAG_MAX_S, SHARE, Hedges
+from dynafs.core.files import FileName
 from dynafs.http.download import whole
+from dynafs.objects.gateway import BodyInfo, Write
 from dynafs.sim.environment.loop import run_virtually
 from dynafs.sim.environment.network import NetworkConditions
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.trace import Trace
 from dynafs.sim.environment.world import World
-from dynafs.timing.hedging import BURST, LAG_MAX_S, SHARE, Hedges
 
 #: Between two reads. A node keeps its order of owners for a moment.
 PAUSE_S = 0.1

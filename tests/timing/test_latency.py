@@ -2,7 +2,7 @@
 
 import pytest
 
-from dynafs.timing.latency import EXPIRED_S, PeerLatency
+from dynafs.cluster.timing.latency import EXPIRED_S, PeerLatency
 
 pytestmark = pytest.mark.everyday
 

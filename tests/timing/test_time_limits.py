@@ -12,14 +12,14 @@ from hypothesis import strategies as st
 from dynafs.config import HealingSettings, NodeSettings, Settings, TimeoutSettings
 from dynafs.config.sections import DAY_S, ClusterSettings
 from dynafs.config.time_limits import TimeLimits, silence_of
+from dynafs.core.ring.names import NODE_LENGTH_MAX
+from dynafs.core.wire.frames import UNPROVEN_SIZE_BYTES_MAX
+from dynafs.core.wire.handshake import WIRE_VERSION, Hello, NodeLimits
+from dynafs.core.wire.identity import Identity
 from dynafs.errors import RemoteProtocolError
-from dynafs.peers.announced_limits import AnnouncedLimits
-from dynafs.peers.credentials import Credentials
-from dynafs.ring.names import NODE_LENGTH_MAX
+from dynafs.local.peers.announced_limits import AnnouncedLimits
+from dynafs.local.peers.credentials import Credentials
 from dynafs.system import SystemClock
-from dynafs.wire.frames import UNPROVEN_SIZE_BYTES_MAX
-from dynafs.wire.handshake import WIRE_VERSION, Hello, NodeLimits
-from dynafs.wire.identity import Identity
 from tests.support.waiting import until
 
 SECONDS, PERIODS = st.floats(0.001, DAY_S), st.floats(0.01, 3650 * DAY_S)

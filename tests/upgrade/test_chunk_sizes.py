@@ -5,7 +5,7 @@ import os
 import pytest
 
 from dynafs.client import DynafsClient
-from dynafs.files.policy import MIB
+from dynafs.core.files.policy import MIB
 from tests.support.compression import text
 from tests.support.file_requests import get, put
 from tests.support.processes import NodeEnded, PatientCluster

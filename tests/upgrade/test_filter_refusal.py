@@ -4,8 +4,8 @@ import pytest
 
 from dynafs.api.spec import BucketSpec, Spec
 from dynafs.client import DynafsClient
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.errors import ServerRefused
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
 from tests.support.processes import PatientCluster
 from tests.support.releases import release
 

@@ -3,7 +3,7 @@
 from datetime import date
 
 from dynafs.client import DynafsClient, FileToDelete
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from tests.support.processes import PatientCluster
 from tests.support.releases import release
 from tests.support.waiting import until

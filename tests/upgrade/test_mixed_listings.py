@@ -5,7 +5,7 @@ from dynafs.api.files import FilePage
 from dynafs.cli.operating.census import take_census
 from dynafs.client import DynafsClient
 from dynafs.client.requests.pages import pages
-from dynafs.jobs.tasks import gather_bounded
+from dynafs.cluster.jobs.tasks import gather_bounded
 from tests.support.lost_nodes import run, wait_for
 from tests.support.processes import PatientCluster
 from tests.support.releases import release

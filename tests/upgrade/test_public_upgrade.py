@@ -6,8 +6,8 @@ import time
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.catalog.access_keys import LIFETIME_S
 from dynafs.client import DynafsClient
+from dynafs.objects.catalog.access_keys import LIFETIME_S
 from tests.s3.conftest import S3Client
 from tests.support.policy_documents import document, statement
 from tests.support.processes import PatientCluster

@@ -1,6 +1,6 @@
 """A node of an earlier release gets no all-clear, and gives none."""
 
-from dynafs.storage.directory import DataDirectory
+from dynafs.local.storage.directory import DataDirectory
 from tests.support.lost_nodes import change_ring, run
 from tests.support.processes import PatientCluster
 from tests.support.releases import release

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.wire.handshake import WIRE_VERSION
+from dynafs.core.wire.handshake import WIRE_VERSION
 from tests.support.processes import ROOT
 from tests.support.releases import RELEASES, release
 from tests.support.waiting import until

@@ -1,7 +1,7 @@
 """Lifecycle rules that a release without the wait has stored."""
 
 from dynafs.client import DynafsClient
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from tests.cli.in_process import dynafs
 from tests.support.processes import PatientCluster
 from tests.support.releases import release

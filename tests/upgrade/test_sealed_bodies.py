@@ -2,7 +2,7 @@
 
 import os
 
-from dynafs.files.policy import MIB
+from dynafs.core.files.policy import MIB
 from tests.support.file_requests import get, put
 from tests.support.processes import PatientCluster
 from tests.support.releases import release

@@ -7,15 +7,15 @@ from itertools import cycle
 import pytest
 
 from dynafs import errors
-from dynafs.contents.outcomes import RequestKey
-from dynafs.files import FileName
-from dynafs.files.history.changes import Purge, RequiredState, SetLegalHold, SetRetention, SetTags
-from dynafs.files.history.locks import NO_LOCK, Lock, Retention, RetentionMode
-from dynafs.files.name import PATH_SIZE_BYTES_MAX
-from dynafs.files.version import TAGS_FIELD
-from dynafs.files.versioning import DefaultRetention, VersioningMode
-from dynafs.files.write_condition import IF_ABSENT, WriteCondition
-from dynafs.gateway import UNCHANGED, BodyInfo, CopySource, QuorumOverride, Write
+from dynafs.core.files import FileName
+from dynafs.core.files.history.changes import Purge, RequiredState, SetLegalHold, SetRetention, SetTags
+from dynafs.core.files.history.locks import NO_LOCK, Lock, Retention, RetentionMode
+from dynafs.core.files.name import PATH_SIZE_BYTES_MAX
+from dynafs.core.files.version import TAGS_FIELD
+from dynafs.core.files.versioning import DefaultRetention, VersioningMode
+from dynafs.core.files.write_condition import IF_ABSENT, WriteCondition
+from dynafs.objects.contents.outcomes import RequestKey
+from dynafs.objects.gateway import UNCHANGED, BodyInfo, CopySource, QuorumOverride, Write
 from tests.support.clocks import let_time_pass
 
 BUCKET = "b" * 63

@@ -2,9 +2,9 @@
 
 import asyncio
 
-from dynafs.files.history.changes import Purge
-from dynafs.files.name import rows_bucket
-from dynafs.storage.index.stored import stored_record
+from dynafs.core.files.history.changes import Purge
+from dynafs.core.files.name import rows_bucket
+from dynafs.local.storage.index.stored import stored_record
 from tests.support.versioned_world import BUCKET, Bucket, name_of, with_bucket
 
 

@@ -6,17 +6,17 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from dynafs.causality import Stamp
+from dynafs.core.causality import Stamp
+from dynafs.core.files import Record
+from dynafs.core.files.history.changes import Purge, SetLegalHold
+from dynafs.core.files.history.locks import Lock, Retention, RetentionMode
+from dynafs.core.files.history.upkeep import may_be_deleted
+from dynafs.core.files.version import EMPTY
+from dynafs.core.files.versioning import VERSIONING, Versioning, VersioningMode
+from dynafs.core.files.write_condition import WriteCondition
+from dynafs.core.wire.records import encode_record
 from dynafs.errors import BucketNotEmpty, BucketStateInvalid, VersionLocked
-from dynafs.files import Record
-from dynafs.files.history.changes import Purge, SetLegalHold
-from dynafs.files.history.locks import Lock, Retention, RetentionMode
-from dynafs.files.history.upkeep import may_be_deleted
-from dynafs.files.version import EMPTY
-from dynafs.files.versioning import VERSIONING, Versioning, VersioningMode
-from dynafs.files.write_condition import WriteCondition
-from dynafs.gateway import Attributes, BodyInfo, CopySource, Write
-from dynafs.wire.records import encode_record
+from dynafs.objects.gateway import Attributes, BodyInfo, CopySource, Write
 from tests.support.versioned_world import BUCKET, name_of, run_with_bucket, with_bucket
 
 pytestmark = pytest.mark.everyday

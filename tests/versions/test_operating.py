@@ -12,15 +12,15 @@ from dynafs.background.garbage_collection.candidates import Candidates
 from dynafs.background.garbage_collection.manifest_scan import ManifestScan
 from dynafs.background.garbage_collection.use_reader import UseReader
 from dynafs.client import DynafsClient
+from dynafs.core.files import FileName
+from dynafs.core.files.history.changes import Purge
+from dynafs.core.files.quota import Quota
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import QuotaExceeded, ServerRefused
-from dynafs.files import FileName
-from dynafs.files.history.changes import Purge
-from dynafs.files.quota import Quota
-from dynafs.files.versioning import VersioningMode
-from dynafs.gateway import BodyInfo, Write
-from dynafs.ports import Reference
+from dynafs.local.ports import Reference
+from dynafs.objects.gateway import BodyInfo, Write
 from dynafs.sim.client import pieces_of
-from dynafs.wire.segments import chunk_id_of
 from tests.admin.census.test_census import census
 from tests.background.garbage_collection.test_missing_references import QUICK, SINGLE
 from tests.cli.in_process import dynafs

@@ -5,15 +5,15 @@ import random
 
 import pytest
 
-from dynafs.access import Action
+from dynafs.core.access import Action
+from dynafs.core.files.history.changes import Purge
+from dynafs.core.files.lifecycle import DAY_MS
+from dynafs.core.files.quota import Quota
+from dynafs.core.files.tags import encoded_tags
+from dynafs.core.files.version import TAGS_FIELD
+from dynafs.core.files.versioning import VersioningMode
 from dynafs.errors import BucketStateInvalid, Forbidden, NotFound, QuotaExceeded, RequestInvalid
-from dynafs.files.history.changes import Purge
-from dynafs.files.lifecycle import DAY_MS
-from dynafs.files.quota import Quota
-from dynafs.files.tags import encoded_tags
-from dynafs.files.version import TAGS_FIELD
-from dynafs.files.versioning import VersioningMode
-from dynafs.gateway.history import RESTORE_PAGE_S, RESTORED_AT_ONCE, Restore
+from dynafs.objects.gateway.history import RESTORE_PAGE_S, RESTORED_AT_ONCE, Restore
 from tests.support.versioned_world import BUCKET, name_of, with_bucket
 
 LARGE = random.Random(1).randbytes(5000)

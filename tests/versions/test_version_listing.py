@@ -8,17 +8,17 @@ from functools import partial
 import pytest
 from msgspec.structs import replace
 
-from dynafs.catalog import point_in_time
-from dynafs.causality import Stamp
+from dynafs.core.causality import Stamp
+from dynafs.core.files import Record
+from dynafs.core.files.history.changes import Purge
+from dynafs.core.files.history.fields import Note
+from dynafs.core.files.name import common_prefix
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.core.wire.records import encode_record
 from dynafs.errors import BucketStateInvalid, NotFound, VersionIdInvalid
-from dynafs.files import Record
-from dynafs.files.history.changes import Purge
-from dynafs.files.history.fields import Note
-from dynafs.files.name import common_prefix
-from dynafs.files.versioning import VersioningMode
-from dynafs.gateway.history import START, Position
+from dynafs.objects.catalog import point_in_time
+from dynafs.objects.gateway.history import START, Position
 from dynafs.sim.environment.caps import capped
-from dynafs.wire.records import encode_record
 from tests.support.versioned_world import BUCKET, all_pages, name_of, run_with_bucket, with_bucket
 
 PATHS = ["a", "a\x01", "a/", *(f"a/{number}" for number in range(7)), "a0", "b/c/1", "b/c/2", "b/d", "c/1", "é"]

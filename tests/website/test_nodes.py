@@ -7,8 +7,8 @@ from botocore.exceptions import ClientError
 
 from dynafs.api.spec import BucketSpec, Spec
 from dynafs.client import DynafsClient
+from dynafs.core.files.website import Website
 from dynafs.errors import ServerRefused
-from dynafs.files.website import Website
 from dynafs.node import Node
 from tests.contract.policies import document, statement
 from tests.s3.conftest import SINGLE, S3Cluster

@@ -6,8 +6,8 @@ from urllib.parse import unquote, urljoin, urlsplit
 import pytest
 
 from dynafs.config.loading import parse_settings
+from dynafs.core.files.website import RoutingRule, Visit, Website, redirect_to
 from dynafs.errors import ConfigError
-from dynafs.files.website import RoutingRule, Visit, Website, redirect_to
 from dynafs.http.website.hosts import SiteHosts
 
 pytestmark = pytest.mark.everyday

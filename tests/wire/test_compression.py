@@ -4,8 +4,8 @@ import random
 
 import pytest
 
-from dynafs.wire.compression import compress, decompress, decompress_range, stated_size_bytes
-from dynafs.wire.frames import BODY_SIZE_BYTES_MAX
+from dynafs.core.wire.compression import compress, decompress, decompress_range, stated_size_bytes
+from dynafs.core.wire.frames import BODY_SIZE_BYTES_MAX
 
 pytestmark = pytest.mark.everyday
 
@@ -49,7 +49,7 @@ def test_range_of_a_large_chunk_comes_back(start: int, stop: int) -> None:
 
 @pytest.mark.parametrize("slice_bytes", [1 << 20, 468], ids=["one frame", "several"])
 def test_no_flipped_bit_raises_or_changes_the_size(monkeypatch, slice_bytes: int) -> None:
-    monkeypatch.setattr("dynafs.wire.compression.SLICE_SIZE_BYTES", slice_bytes)
+    monkeypatch.setattr("dynafs.core.wire.compression.SLICE_SIZE_BYTES", slice_bytes)
     frame = compress(TEXT)
     for bit in range(8 * len(frame)):
         damaged = bytearray(frame)

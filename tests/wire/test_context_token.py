@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.causality import Stamp
-from dynafs.files import FileName, Record, Version, VersionKind
-from dynafs.wire.context_token import MAC_SIZE_BYTES, ContextTokens, token_key
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName, Record, Version, VersionKind
+from dynafs.core.wire.context_token import MAC_SIZE_BYTES, ContextTokens, token_key
 
 pytestmark = pytest.mark.everyday
 

@@ -6,13 +6,13 @@ from itertools import combinations
 import pytest
 from crc32c import crc32c
 
+from dynafs.core.ring.fragments import fragment_id, is_fragment
+from dynafs.core.wire import erasure
+from dynafs.core.wire.erasure import decode, encode, encode_proven, make_stripe
+from dynafs.core.wire.fragments import FragmentOrigin, checked_id, origin_of, pack_fragment, payload_of, quarters
+from dynafs.core.wire.parity import find_coder
+from dynafs.core.wire.segments import chunk_id_of, transfer_checksum
 from dynafs.errors import ChunkMismatch
-from dynafs.ring.fragments import fragment_id, is_fragment
-from dynafs.wire import erasure
-from dynafs.wire.erasure import decode, encode, encode_proven, make_stripe
-from dynafs.wire.fragments import FragmentOrigin, checked_id, origin_of, pack_fragment, payload_of, quarters
-from dynafs.wire.parity import find_coder
-from dynafs.wire.segments import chunk_id_of, transfer_checksum
 
 pytestmark = pytest.mark.everyday
 

@@ -5,16 +5,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.causality import Stamp
-from dynafs.errors import RemoteProtocolError
-from dynafs.files import Manifest, Record, Version, VersionKind
-from dynafs.wire.checksummed import PREFIX_SIZE_BYTES
-from dynafs.wire.handshake_messages import decode_handshake
-from dynafs.wire.messages.chunks import ReadChunk, StatChunks, StoreChunk
-from dynafs.wire.messages.codec import decode_reply, decode_request, encode_message
-from dynafs.wire.messages.listings import ListRecords, ReadRows
-from dynafs.wire.messages.records import CommitReply, CommitVersion, ReadRecord, StoreRecord
-from dynafs.wire.records import (
+from dynafs.core.causality import Stamp
+from dynafs.core.files import Manifest, Record, Version, VersionKind
+from dynafs.core.wire.checksummed import PREFIX_SIZE_BYTES
+from dynafs.core.wire.handshake_messages import decode_handshake
+from dynafs.core.wire.messages.chunks import ReadChunk, StatChunks, StoreChunk
+from dynafs.core.wire.messages.codec import decode_reply, decode_request, encode_message
+from dynafs.core.wire.messages.listings import ListRecords, ReadRows
+from dynafs.core.wire.messages.records import CommitReply, CommitVersion, ReadRecord, StoreRecord
+from dynafs.core.wire.records import (
     check_record,
     decode_record,
     decode_version,
@@ -24,7 +23,8 @@ from dynafs.wire.records import (
     record_digest,
     without_inline,
 )
-from dynafs.wire.segments import chunk_id_of, decode_entry_header, encode_entry_header, is_intact
+from dynafs.core.wire.segments import chunk_id_of, decode_entry_header, encode_entry_header, is_intact
+from dynafs.errors import RemoteProtocolError
 
 pytestmark = pytest.mark.everyday
 

@@ -4,8 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.errors import LocalProtocolError, RemoteProtocolError
-from dynafs.wire.frames import (
+from dynafs.core.wire.frames import (
     BODY_SIZE_BYTES_MAX,
     DIRECT_BODY_SIZE_BYTES,
     HEAD_SIZE_BYTES_MAX,
@@ -15,6 +14,7 @@ from dynafs.wire.frames import (
     FrameKind,
     encode_frame,
 )
+from dynafs.errors import LocalProtocolError, RemoteProtocolError
 
 pytestmark = pytest.mark.everyday
 

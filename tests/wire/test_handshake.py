@@ -9,10 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.errors import RemoteProtocolError
-from dynafs.wire import noise
-from dynafs.wire.handshake import WIRE_VERSION, CallerHandshake, Hello, ListenerHandshake, is_sealed, shared_key
-from dynafs.wire.handshake_messages import (
+from dynafs.core.wire import noise
+from dynafs.core.wire.handshake import WIRE_VERSION, CallerHandshake, Hello, ListenerHandshake, is_sealed, shared_key
+from dynafs.core.wire.handshake_messages import (
     Exchange,
     HandshakeMessage,
     Proof,
@@ -21,6 +20,7 @@ from dynafs.wire.handshake_messages import (
     decode_handshake,
     encode_handshake,
 )
+from dynafs.errors import RemoteProtocolError
 
 pytestmark = pytest.mark.everyday
 

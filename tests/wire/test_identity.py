@@ -2,8 +2,8 @@
 
 import pytest
 
+from dynafs.core.wire.identity import Identity, check_signature
 from dynafs.errors import RemoteProtocolError
-from dynafs.wire.identity import Identity, check_signature
 
 pytestmark = pytest.mark.everyday
 

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from dynafs.core.wire.noise import Cipher, Noise
 from dynafs.errors import RemoteProtocolError
-from dynafs.wire.noise import Cipher, Noise
 
 pytestmark = pytest.mark.everyday
 

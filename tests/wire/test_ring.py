@@ -8,13 +8,13 @@ from crc32c import crc32c
 from hypothesis import given
 from hypothesis import strategies as st
 
+from dynafs.core.ring import Member, place
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.plan import make_plan
+from dynafs.core.ring.recovery import recovered
+from dynafs.core.ring.transition import RingState
+from dynafs.core.wire.ring import decode_ring_state, encode_ring_state
 from dynafs.errors import RemoteProtocolError
-from dynafs.ring import Member, place
-from dynafs.ring.change import Change
-from dynafs.ring.plan import make_plan
-from dynafs.ring.recovery import recovered
-from dynafs.ring.transition import RingState
-from dynafs.wire.ring import decode_ring_state, encode_ring_state
 
 pytestmark = pytest.mark.everyday
 

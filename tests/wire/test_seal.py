@@ -4,10 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.errors import RemoteProtocolError
-from dynafs.wire.frames import Frame, FrameKind, encode_frame
-from dynafs.wire.noise import Cipher
-from dynafs.wire.seal import (
+from dynafs.core.wire.frames import Frame, FrameKind, encode_frame
+from dynafs.core.wire.noise import Cipher
+from dynafs.core.wire.seal import (
     BATCH_SIZE_BYTES_MAX,
     LARGE_RECORD_SIZE_BYTES_MAX,
     OVERHEAD_SIZE_BYTES,
@@ -15,6 +14,7 @@ from dynafs.wire.seal import (
     SealedDecoder,
     Sealer,
 )
+from dynafs.errors import RemoteProtocolError
 
 pytestmark = pytest.mark.everyday
 

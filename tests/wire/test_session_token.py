@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.causality import Stamp
-from dynafs.files import Record, Version, VersionKind
-from dynafs.wire.session_token import TOKEN_LENGTH_MAX, WRITES_MAX, OwnWrite, SessionToken
+from dynafs.core.causality import Stamp
+from dynafs.core.files import Record, Version, VersionKind
+from dynafs.core.wire.session_token import TOKEN_LENGTH_MAX, WRITES_MAX, OwnWrite, SessionToken
 
 pytestmark = pytest.mark.everyday
 

@@ -4,9 +4,22 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.causality import Stamp
-from dynafs.causality.version_set import ENTRY_SIZE_BYTES
-from dynafs.contents.files import SEEN_SIZE_BYTES_MAX
+from dynafs.core.causality import Stamp
+from dynafs.core.causality.version_set import ENTRY_SIZE_BYTES
+from dynafs.core.files.manifest import PAGE_CHUNKS
+from dynafs.core.files.name import PATH_SIZE_BYTES_MAX
+from dynafs.core.wire.frames import HEAD_SIZE_BYTES_MAX, FrameDecoder, FrameKind, encode_frame
+from dynafs.core.wire.messages.bulk import ROWS_MAX, reply_rows
+from dynafs.core.wire.messages.chunks import ChunkStates, StatChunks, StoreChunk
+from dynafs.core.wire.messages.codec import Reply, Request, encode_message
+from dynafs.core.wire.messages.error_reply import EVIDENCE_SIZE_BYTES_MAX, decode_error, encode_error
+from dynafs.core.wire.messages.listings import ListRecords
+from dynafs.core.wire.messages.message import Message
+from dynafs.core.wire.messages.records import CommitReply, CommitVersion, HintCounts, PulledRecords, ReadRecord
+from dynafs.core.wire.messages.references import ConfirmReferences, ReleaseReferences, ReleaseUploads, Standing
+from dynafs.core.wire.messages.replies import REPLY_TYPES
+from dynafs.core.wire.messages.ring import AskStatus, Introduction, NodeStatus
+from dynafs.core.wire.messages.trees import LEAVES_MAX, Differing, ReadLeaves
 from dynafs.errors import (
     DynafsError,
     PeerRefused,
@@ -15,20 +28,7 @@ from dynafs.errors import (
     RequestInvalid,
     WriteQuorumLost,
 )
-from dynafs.files.manifest import PAGE_CHUNKS
-from dynafs.files.name import PATH_SIZE_BYTES_MAX
-from dynafs.wire.frames import HEAD_SIZE_BYTES_MAX, FrameDecoder, FrameKind, encode_frame
-from dynafs.wire.messages.bulk import ROWS_MAX, reply_rows
-from dynafs.wire.messages.chunks import ChunkStates, StatChunks, StoreChunk
-from dynafs.wire.messages.codec import Reply, Request, encode_message
-from dynafs.wire.messages.error_reply import EVIDENCE_SIZE_BYTES_MAX, decode_error, encode_error
-from dynafs.wire.messages.listings import ListRecords
-from dynafs.wire.messages.message import Message
-from dynafs.wire.messages.records import CommitReply, CommitVersion, HintCounts, PulledRecords, ReadRecord
-from dynafs.wire.messages.references import ConfirmReferences, ReleaseReferences, ReleaseUploads, Standing
-from dynafs.wire.messages.replies import REPLY_TYPES
-from dynafs.wire.messages.ring import AskStatus, Introduction, NodeStatus
-from dynafs.wire.messages.trees import LEAVES_MAX, Differing, ReadLeaves
+from dynafs.objects.contents.files import SEEN_SIZE_BYTES_MAX
 
 pytestmark = pytest.mark.everyday
 

@@ -28,9 +28,9 @@ from urllib.parse import urlsplit
 import structlog
 
 import dynafs
-from dynafs.access import AccessKey
-from dynafs.files import FileName
-from dynafs.membership import rollback_watch
+from dynafs.cluster.membership import rollback_watch
+from dynafs.core.access import AccessKey
+from dynafs.core.files import FileName
 from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port
 from tools.bench.s3_requests import BUCKET, Signer

@@ -15,10 +15,10 @@ import time
 from contextlib import AsyncExitStack
 
 import uvloop
+from dynafs.files import FileName
 
 from dynafs.api.headers import OWNERS
 from dynafs.client import DynafsClient
-from dynafs.files import FileName
 
 SIZE_BYTES = 4096
 BUCKET = "growth"

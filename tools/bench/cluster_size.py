@@ -8,10 +8,10 @@ Prints the counts behind docs/internals/scaling.md, which are the same on every 
 import argparse
 from collections.abc import Callable, Iterable
 
-from dynafs.catalog.versions import START
-from dynafs.files import VersionKind
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
-from dynafs.files.name import OUTCOMES_BUCKET
+from dynafs.core.files import VersionKind
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
+from dynafs.core.files.name import OUTCOMES_BUCKET
+from dynafs.objects.catalog.versions import START
 from tools.bench.counted_cluster import CountedCluster, Work, with_cluster
 
 COPIES, PAGE = 3, 1000

@@ -20,16 +20,16 @@ from pathlib import Path
 
 from blake3 import blake3
 
-from dynafs.causality import Stamp
-from dynafs.causality.stamp import hybrid_time
 from dynafs.client import DynafsClient
 from dynafs.config import StorageSettings
-from dynafs.files import FileName, Manifest, Record, Version, VersionKind
-from dynafs.files.version import etag_of
-from dynafs.ring import file_hash
-from dynafs.storage import LocalStore, open_store_in
-from dynafs.wire.records import encode_record
-from dynafs.wire.segments import chunk_id_of
+from dynafs.core.causality import Stamp
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.core.files import FileName, Manifest, Record, Version, VersionKind
+from dynafs.core.files.version import etag_of
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.records import encode_record
+from dynafs.core.wire.segments import chunk_id_of
+from dynafs.local.storage import LocalStore, open_store_in
 from tests.support.processes import ProcessCluster
 from tools.bench.job_runs import NodeJob, send, statuses
 from tools.bench.machine import cpu_s, heading, peak_resident_bytes, resident_bytes

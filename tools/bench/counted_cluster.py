@@ -7,23 +7,23 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-from dynafs.causality import Stamp
-from dynafs.causality.stamp import hybrid_time
+from dynafs.cluster.jobs.job import Job
 from dynafs.config import HealingSettings, LimitSettings
-from dynafs.files import FileName, Record, Version, VersionKind
-from dynafs.files.history.fields import History
-from dynafs.files.versioning import VersioningMode
-from dynafs.jobs.job import Job
-from dynafs.ports import Answer, Body
-from dynafs.ring import file_hash
+from dynafs.core.causality import Stamp
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.core.files import FileName, Record, Version, VersionKind
+from dynafs.core.files.history.fields import History
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.messages.message import Question
+from dynafs.core.wire.messages.positions import ReportPosition
+from dynafs.core.wire.records import encode_record
+from dynafs.local.ports import Answer, Body
 from dynafs.sim.environment.loop import run_virtually
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.trace import Trace
 from dynafs.sim.environment.world import SimNode, World
 from dynafs.sim.errors import SimulationStuck
-from dynafs.wire.messages.message import Question
-from dynafs.wire.messages.positions import ReportPosition
-from dynafs.wire.records import encode_record
 
 T = TypeVar("T")
 POLL_S = 0.05

@@ -20,7 +20,7 @@ from typing import cast
 from uuid import uuid4
 
 from dynafs.client import DynafsClient
-from dynafs.files.notifications import NotificationRule
+from dynafs.core.files.notifications import NotificationRule
 from tools.bench import machine
 from tools.bench.peers.load import Load
 from tools.bench.peers.request_cases import LOADS, PUTS_PER_S, measure_load

@@ -21,11 +21,11 @@ from pathlib import Path
 
 from dynafs.config import StorageSettings
 from dynafs.config.loading import load_settings
+from dynafs.core.ring.transition import RingState
+from dynafs.core.ring.view import RingView
+from dynafs.local.observe.events import configure_logs
+from dynafs.local.storage import open_store_in
 from dynafs.node import ring_of
-from dynafs.observe.events import configure_logs
-from dynafs.ring.transition import RingState
-from dynafs.ring.view import RingView
-from dynafs.storage import open_store_in
 from tests.support.processes import ProcessCluster
 from tools.bench.collection import AGE_MS, BUCKET, Figures, file_writes
 from tools.bench.job_runs import NodeJob, Status, send, statuses

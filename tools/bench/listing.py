@@ -17,8 +17,6 @@ from pathlib import Path
 
 from aiohttp import ClientSession
 
-from dynafs.causality import Stamp
-from dynafs.causality.stamp import hybrid_time
 from dynafs.config import (
     ClusterSettings,
     HttpSettings,
@@ -27,10 +25,12 @@ from dynafs.config import (
     Settings,
     StorageSettings,
 )
-from dynafs.files import FileName, Record, Version, VersionKind
+from dynafs.core.causality import Stamp
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.core.files import FileName, Record, Version, VersionKind
+from dynafs.core.wire.records import encode_record
+from dynafs.local.observe.events import configure_logs
 from dynafs.node import Node
-from dynafs.observe.events import configure_logs
-from dynafs.wire.records import encode_record
 
 NAMES = ("n1", "n2", "n3")
 PEER_OFFSET = 500

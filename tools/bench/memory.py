@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
-from dynafs.access.signature_v4 import UNSIGNED
+from dynafs.core.access.signature_v4 import UNSIGNED
 from tests.support.tls_switch import TLS, TLS_HELP
 from tools.bench.machine import peak_resident_bytes
 from tools.bench.peers.stores import DynafsStore, running

@@ -14,7 +14,7 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 
 from dynafs.client import DynafsClient
-from dynafs.jobs.tasks import gather_bounded
+from dynafs.cluster.jobs.tasks import gather_bounded
 from tools.bench.machine import cpu_s, heading
 from tools.bench.peers.load import send
 from tools.bench.peers.results import CaseFailed

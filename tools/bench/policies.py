@@ -16,8 +16,8 @@ from pathlib import Path
 from statistics import median
 
 from dynafs.client import DynafsClient
+from dynafs.cluster.jobs.tasks import gather_bounded
 from dynafs.errors import ServerRefused
-from dynafs.jobs.tasks import gather_bounded
 from tools.bench import machine
 from tools.bench.peers.load import Load, run_for
 from tools.bench.peers.request_cases import GET_FILES, LOADS, measure_load

@@ -14,19 +14,13 @@ from pathlib import Path
 import msgspec
 import uvloop
 
+from dynafs.cluster.membership.gossip import Gossip, GossipObserver, NodeInfo
 from dynafs.config import Settings, load_settings, split_address
-from dynafs.errors import DynafsError, NotFound
-from dynafs.membership.gossip import Gossip, GossipObserver, NodeInfo
-from dynafs.node import ring_of
-from dynafs.peers import PeerListener, PeerPool
-from dynafs.peers.credentials import Credentials
-from dynafs.ports import Answer
-from dynafs.ring import leaves_per_partition
-from dynafs.ring.transition import RingState
-from dynafs.system import SystemClock
-from dynafs.wire.handshake import WIRE_VERSION, Hello
-from dynafs.wire.messages.codec import Request
-from dynafs.wire.messages.records import (
+from dynafs.core.ring import leaves_per_partition
+from dynafs.core.ring.transition import RingState
+from dynafs.core.wire.handshake import WIRE_VERSION, Hello
+from dynafs.core.wire.messages.codec import Request
+from dynafs.core.wire.messages.records import (
     CountHints,
     HintCounts,
     PulledRecords,
@@ -36,9 +30,15 @@ from dynafs.wire.messages.records import (
     ScannedRecords,
     ScanRecords,
 )
-from dynafs.wire.messages.ring import AskIntroduction, AskStatus, Introduction, NodeStatus, ReadRing, RingReply
-from dynafs.wire.messages.trees import CompareTrees, Differing
-from dynafs.wire.ring import encode_ring_state
+from dynafs.core.wire.messages.ring import AskIntroduction, AskStatus, Introduction, NodeStatus, ReadRing, RingReply
+from dynafs.core.wire.messages.trees import CompareTrees, Differing
+from dynafs.core.wire.ring import encode_ring_state
+from dynafs.errors import DynafsError, NotFound
+from dynafs.local.peers import PeerListener, PeerPool
+from dynafs.local.peers.credentials import Credentials
+from dynafs.local.ports import Answer
+from dynafs.node import ring_of
+from dynafs.system import SystemClock
 
 #: Intervals in which an idle node asks each peer for the ring state, and compares trees with it.
 RING_INTERVAL_S, TREES_INTERVAL_S = 60.0, 600.0

@@ -10,12 +10,12 @@ import sys
 import time
 from collections.abc import Callable
 
-from dynafs.ring import Member, Ring, file_hash, place
-from dynafs.ring.change import Change
-from dynafs.ring.plan import make_plan
-from dynafs.ring.transition import RingState
-from dynafs.ring.view import RingView
-from dynafs.wire.ring import encode_ring_state
+from dynafs.core.ring import Member, Ring, file_hash, place
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.plan import make_plan
+from dynafs.core.ring.transition import RingState
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.ring import encode_ring_state
 
 N = 3
 ZONES = 10

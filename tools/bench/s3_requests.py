@@ -6,7 +6,7 @@ from hashlib import sha256
 from typing import NamedTuple
 from urllib.parse import parse_qsl
 
-from dynafs.access.signature_v4 import ALGORITHM, DATE_FORMAT, UNSIGNED, Scope, canonical_query, sign, signing_key
+from dynafs.core.access.signature_v4 import ALGORITHM, DATE_FORMAT, UNSIGNED, Scope, canonical_query, sign, signing_key
 from dynafs.http.s3.signature import EMPTY_SHA256
 
 REGION, BUCKET = "us-east-1", "bench"

@@ -7,7 +7,7 @@ import sys
 import time
 from pathlib import Path
 
-from dynafs.storage.directory import BALLAST_FILE, POSITION_FILE
+from dynafs.local.storage.directory import BALLAST_FILE, POSITION_FILE
 from tools.bench.job_runs import send
 from tools.bench.peers.refill import census
 from tools.bench.peers.stores import NativeStore

@@ -31,19 +31,19 @@ from pathlib import Path
 import msgspec
 
 from dynafs.config import StorageSettings
-from dynafs.files import FileName, Record
-from dynafs.files.bucket_fields import CREATED
-from dynafs.ring import file_hash
-from dynafs.ring.view import RingView
-from dynafs.storage.directory import IDENTITY_FILE, RING_FILE, DataDirectory, Identity
-from dynafs.storage.disk import Index
-from dynafs.storage.index.bucket_counts import CACHED_ROWS_MAX, CountWrites
-from dynafs.storage.index.cached_rows import CachedRows
-from dynafs.storage.index.listing_rows import add_listing_row
-from dynafs.storage.index.merkle import SUM_SIZE_BYTES, SUMS_MAX, TreeWrites
-from dynafs.storage.posix_disk import PosixDisk
-from dynafs.wire.records import decode_record, encode_record
-from dynafs.wire.ring import decode_ring_state
+from dynafs.core.files import FileName, Record
+from dynafs.core.files.bucket_fields import CREATED
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.records import decode_record, encode_record
+from dynafs.core.wire.ring import decode_ring_state
+from dynafs.local.storage.directory import IDENTITY_FILE, RING_FILE, DataDirectory, Identity
+from dynafs.local.storage.disk import Index
+from dynafs.local.storage.index.bucket_counts import CACHED_ROWS_MAX, CountWrites
+from dynafs.local.storage.index.cached_rows import CachedRows
+from dynafs.local.storage.index.listing_rows import add_listing_row
+from dynafs.local.storage.index.merkle import SUM_SIZE_BYTES, SUMS_MAX, TreeWrites
+from dynafs.local.storage.posix_disk import PosixDisk
 from tools.bench.scale_rows import Builder, Objects, Rows
 from tools.bench.scale_tables import ingest, link_or_copy
 

@@ -10,23 +10,23 @@ from typing import NamedTuple, cast
 
 from blake3 import blake3
 
-from dynafs.causality import Stamp
-from dynafs.causality.stamp import hybrid_time
-from dynafs.files import FileName, Manifest, Record, Version, VersionKind
-from dynafs.files.version import etag_of
-from dynafs.ring import file_hash
-from dynafs.ring.fragments import CODED_SIZE_BYTES_MIN, Place
-from dynafs.ring.view import RingView
-from dynafs.storage.chunk_checksums import store_sums, sums_to_store
-from dynafs.storage.disk import Batch, ChunkPlace, Index
-from dynafs.storage.index.bucket_counts import CountWrites
-from dynafs.storage.index.listing_rows import add_listing_row
-from dynafs.storage.index.merkle import TreeWrites
-from dynafs.storage.index.row_codecs import encode_reference
-from dynafs.storage.recovery import indexed_key
-from dynafs.wire.erasure import encode
-from dynafs.wire.records import encode_record
-from dynafs.wire.segments import chunk_id_of, encode_entry_header
+from dynafs.core.causality import Stamp
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.core.files import FileName, Manifest, Record, Version, VersionKind
+from dynafs.core.files.version import etag_of
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.fragments import CODED_SIZE_BYTES_MIN, Place
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.erasure import encode
+from dynafs.core.wire.records import encode_record
+from dynafs.core.wire.segments import chunk_id_of, encode_entry_header
+from dynafs.local.storage.chunk_checksums import store_sums, sums_to_store
+from dynafs.local.storage.disk import Batch, ChunkPlace, Index
+from dynafs.local.storage.index.bucket_counts import CountWrites
+from dynafs.local.storage.index.listing_rows import add_listing_row
+from dynafs.local.storage.index.merkle import TreeWrites
+from dynafs.local.storage.index.row_codecs import encode_reference
+from dynafs.local.storage.recovery import indexed_key
 from tools.bench.scale_tables import Tables
 
 #: Number of folders in each bucket.

@@ -38,8 +38,8 @@ import msgspec
 
 from dynafs.api.operating.ring_changes import Join
 from dynafs.cli.nodes.dev_settings import prepare_newcomer
-from dynafs.ring.fragments import SLOTS
-from dynafs.storage.directory import KEY_FILE, write_durably
+from dynafs.core.ring.fragments import SLOTS
+from dynafs.local.storage.directory import KEY_FILE, write_durably
 from tools.bench.machine import KIB, cpu_s
 from tools.bench.peers.load import Load, run_for
 from tools.bench.peers.results import CaseFailed

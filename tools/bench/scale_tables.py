@@ -10,7 +10,7 @@ from typing import Any
 from rocksdict import IngestExternalFileOptions, Rdict, SstFileWriter
 
 from dynafs.config import StorageSettings
-from dynafs.storage.index.rocks_options import index_options
+from dynafs.local.storage.index.rocks_options import index_options
 
 #: As large as the tables that compaction writes.
 TABLE_SIZE_BYTES = 64 << 20

@@ -17,7 +17,7 @@ from pathlib import Path
 import botocore.session
 
 from dynafs.client import DynafsClient
-from dynafs.jobs.tasks import gather_bounded
+from dynafs.cluster.jobs.tasks import gather_bounded
 from tools.bench import machine
 from tools.bench.peers.stores import DynafsStore, running
 from tools.bench.policies import LOAD, PATHS, Variant, compare, urls_of

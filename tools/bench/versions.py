@@ -25,15 +25,15 @@ import msgspec
 from aiohttp import ClientSession
 
 from dynafs.api.versions import RestoreProgress
-from dynafs.causality import Stamp
-from dynafs.causality.stamp import hybrid_time
-from dynafs.files import FileName, Record, Version, VersionKind
-from dynafs.files.history.fields import History
-from dynafs.files.history.rows import row_of
-from dynafs.files.version import etag_of
-from dynafs.jobs.tasks import gather_bounded
-from dynafs.wire.records import encode_record
-from dynafs.wire.segments import chunk_id_of
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.core.causality import Stamp
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.core.files import FileName, Record, Version, VersionKind
+from dynafs.core.files.history.fields import History
+from dynafs.core.files.history.rows import row_of
+from dynafs.core.files.version import etag_of
+from dynafs.core.wire.records import encode_record
+from dynafs.core.wire.segments import chunk_id_of
 from tools.bench import machine, minio_cluster
 from tools.bench.machine import MIB
 from tools.bench.peers.load import Load

@@ -8,7 +8,7 @@ from pathlib import Path
 from botocore.credentials import Credentials
 
 from dynafs.admin.export.target import VERSIONS_FOLDER
-from dynafs.ring.fragments import CODED_SIZE_BYTES_MIN
+from dynafs.core.ring.fragments import CODED_SIZE_BYTES_MIN
 from tools.faults.mixed_load import PART_BYTES, S3Client
 from tools.faults.upgrade_load import Contents, Load, Reply
 

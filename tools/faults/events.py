@@ -18,8 +18,8 @@ from pathlib import Path
 import aiohttp
 
 from dynafs.client import DynafsClient
-from dynafs.files.notifications import DELETE, PUT, NotificationRule
-from dynafs.jobs.tasks import gather_bounded
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.core.files.notifications import DELETE, PUT, NotificationRule
 from tests.support.event_receiver import EventReceiver
 from tests.support.one_shot import one_shot_session
 from tests.support.processes import ProcessCluster

@@ -22,11 +22,11 @@ from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 
 from dynafs.config import load_settings
+from dynafs.core.wire.frames import FrameDecoder, FrameKind, encode_frame
+from dynafs.core.wire.handshake import CallerHandshake
+from dynafs.core.wire.handshake_messages import decode_handshake, encode_handshake
+from dynafs.core.wire.seal import Sealer
 from dynafs.errors import ConfigError, RemoteProtocolError
-from dynafs.wire.frames import FrameDecoder, FrameKind, encode_frame
-from dynafs.wire.handshake import CallerHandshake
-from dynafs.wire.handshake_messages import decode_handshake, encode_handshake
-from dynafs.wire.seal import Sealer
 from tests.support.processes import ProcessCluster
 from tools.faults.client import Client
 from tools.faults.progress import check, print_step

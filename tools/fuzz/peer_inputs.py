@@ -6,12 +6,12 @@ from collections.abc import Iterator
 
 import msgspec
 
+from dynafs.core.wire.frames import FrameKind, encode_frame
+from dynafs.core.wire.handshake import WIRE_VERSION, CallerHandshake, Hello
+from dynafs.core.wire.handshake_messages import Exchange, PlainHello, Proof, Refusal, Welcome, encode_handshake
+from dynafs.core.wire.messages.codec import Request
+from dynafs.core.wire.messages.operations import OperatorRequest
 from dynafs.errors import LocalProtocolError
-from dynafs.wire.frames import FrameKind, encode_frame
-from dynafs.wire.handshake import WIRE_VERSION, CallerHandshake, Hello
-from dynafs.wire.handshake_messages import Exchange, PlainHello, Proof, Refusal, Welcome, encode_handshake
-from dynafs.wire.messages.codec import Request
-from dynafs.wire.messages.operations import OperatorRequest
 from tools.fuzz.inputs import mutated, text
 
 #: Requests of a peer with the secret that would stop the node under test.

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import dynafs
-from dynafs.observe.events import CATALOGUE
+from dynafs.local.observe.events import CATALOGUE
 from tools.reference.markdown import code, page, sentence, table
 
-SOURCE = "dynafs/observe/events.py"
+SOURCE = "dynafs/local/observe/events.py"
 #: {function or method that logs: level}
 LEVELS = {"debug": "debug", "info": "info", "warning": "warning", "error": "error", "exception": "error"}
 LEVELS["log_bug"] = "error"

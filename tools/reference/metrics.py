@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from prometheus_client.metrics import MetricWrapperBase
 from prometheus_client.metrics_core import Metric
 
-from dynafs.observe import metrics
-from dynafs.observe.bucket_traffic import BucketTraffic
+from dynafs.local.observe import metrics
+from dynafs.local.observe.bucket_traffic import BucketTraffic
 from tools.reference.markdown import code, page, sentence, table
 
-SOURCE = "dynafs/observe/metrics.py"
+SOURCE = "dynafs/local/observe/metrics.py"
 #: What the library appends to a metric's name.
 SUFFIXES = {"counter": "_total", "gauge": "", "histogram": "_bucket"}
 INTRODUCTION = """

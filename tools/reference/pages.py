@@ -4,7 +4,7 @@ import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from dynafs.observe.events import configure_logs
+from dynafs.local.observe.events import configure_logs
 from tools.reference.commands import commands_page
 from tools.reference.errors import errors_page
 from tools.reference.events import events_page

@@ -106,7 +106,7 @@ async def files(browser: Browser) -> AsyncIterator[tuple[str, str, bytes]]:
     await page.close()
     yield "reports/Water levels 2026.pdf", "application/pdf", report
     yield "reports/levels.csv", "text/csv", _table().encode()
-    for path in sorted((ROOT / "dynafs/ring").glob("*.py")):
+    for path in sorted((ROOT / "dynafs/core/ring").glob("*.py")):
         yield f"source/ring/{path.name}", "text/x-python", path.read_bytes()
 
 

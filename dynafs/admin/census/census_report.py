@@ -4,7 +4,7 @@ import msgspec
 
 from dynafs.admin.replicas.whereabouts import weaker
 from dynafs.api.operating.placement import Survival
-from dynafs.files import FileName
+from dynafs.core.files import FileName
 
 #: Entries listed by name; all are counted.
 NAMED_MAX = 200

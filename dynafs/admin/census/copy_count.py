@@ -15,17 +15,17 @@ from dynafs.admin.census.census_report import CensusReport, MissingCopy, add, sh
 from dynafs.admin.replicas.chunk_survey import ChunkSurvey
 from dynafs.admin.replicas.whereabouts import UNREADABLE, ChunkWhereabouts, counted_ring, survival, weaker
 from dynafs.api.operating.placement import Survival
-from dynafs.contents.files import FileReader
-from dynafs.contents.references import all_chunk_ids
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.files import Version
+from dynafs.core.files.name import ROWS_PREFIX, file_key
+from dynafs.core.files.version import EMPTY, Record, VersionKind
+from dynafs.core.ring import file_hash, partition_of
+from dynafs.core.ring.fragments import SLOTS
+from dynafs.core.wire.messages.records import ReadRecord
+from dynafs.core.wire.records import decode_record
 from dynafs.errors import DynafsError
-from dynafs.files import Version
-from dynafs.files.name import ROWS_PREFIX, file_key
-from dynafs.files.version import EMPTY, Record, VersionKind
-from dynafs.membership.cluster import Cluster
-from dynafs.ring import file_hash, partition_of
-from dynafs.ring.fragments import SLOTS
-from dynafs.wire.messages.records import ReadRecord
-from dynafs.wire.records import decode_record
+from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.references import all_chunk_ids
 
 #: Pauses before each further check of missing copies, and the most pause in one census. If a node lost its disk, all
 #: its copies are checked once more, but without long pauses.

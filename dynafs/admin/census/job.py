@@ -31,13 +31,13 @@ from dynafs.admin.census.range_count import Counted, RangeCounter
 from dynafs.admin.census.record_scans import KeyRange, estimated_keys, has_equal_pages, key_ranges
 from dynafs.admin.replicas.whereabouts import counted_ring
 from dynafs.api.operating import jobs as api
+from dynafs.cluster.jobs.job import Job, JobRegistry
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.wire.messages.operations import CountCopies
 from dynafs.errors import DynafsError
-from dynafs.jobs.job import Job, JobRegistry
-from dynafs.jobs.tasks import gather_bounded
-from dynafs.membership.cluster import Cluster
-from dynafs.observe import metrics
-from dynafs.ports import Clock
-from dynafs.wire.messages.operations import CountCopies
+from dynafs.local.observe import metrics
+from dynafs.local.ports import Clock
 
 
 class Census:

@@ -30,16 +30,16 @@ from dynafs.admin.survey.remedies import RESTORE_LOST
 from dynafs.api.operating.status import Problem
 from dynafs.background.garbage_collection.accepted_losses import is_accepted, note_accepted
 from dynafs.background.repair.upload_lookup import UploadLookup
-from dynafs.coordinator.chunks import ChunkUse, ReplicatedChunks
+from dynafs.cluster.coordinator.chunks import ChunkUse, ReplicatedChunks
+from dynafs.cluster.jobs.job import Job, JobRegistry
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.wire.messages.operations import Report, decode_report
+from dynafs.core.wire.messages.reclaim import AcceptLosses
 from dynafs.errors import ChunkUnavailable, DynafsError, PeerUnreachable, StoreError
 from dynafs.errors.names import in_order
-from dynafs.jobs.job import Job, JobRegistry
-from dynafs.membership.cluster import Cluster
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Store
-from dynafs.ports.rows import RECOUNT_FACT, LostFile
-from dynafs.wire.messages.operations import Report, decode_report
-from dynafs.wire.messages.reclaim import AcceptLosses
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer, Store
+from dynafs.local.ports.rows import RECOUNT_FACT, LostFile
 
 WITNESSES_FACT = "losses_witnesses"
 WITNESSES_MAX = 8

@@ -21,22 +21,22 @@ from dynafs.admin.census.copy_count import Held
 from dynafs.admin.census.record_scans import KeyRange, held_records
 from dynafs.api.operating.losses import LostObject, LostObjects
 from dynafs.background.garbage_collection.accepted_losses import is_accepted
-from dynafs.contents.files import FileReader
-from dynafs.contents.references import all_chunk_ids
-from dynafs.coordinator.chunks import ChunkUse, ReplicatedChunks
-from dynafs.coordinator.stripes.presence import ask_holders, ask_places
+from dynafs.cluster.coordinator.chunks import ChunkUse, ReplicatedChunks
+from dynafs.cluster.coordinator.stripes.presence import ask_holders, ask_places
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.files import FileName, Record, Version
+from dynafs.core.files.manifest import PAGE_CHUNKS
+from dynafs.core.files.name import UPLOADS_BUCKET, file_key
+from dynafs.core.ring.fragments import Place
+from dynafs.core.wire.messages.chunks import StatChunks
+from dynafs.core.wire.messages.reclaim import AcceptLosses
 from dynafs.errors import ChunkUnavailable, NotFound, NotSafe, PeerOutdated, RequestInvalid
 from dynafs.errors.names import in_order
-from dynafs.files import FileName, Record, Version
-from dynafs.files.manifest import PAGE_CHUNKS
-from dynafs.files.name import UPLOADS_BUCKET, file_key
-from dynafs.jobs.tasks import gather_bounded
-from dynafs.membership.cluster import Cluster
-from dynafs.multipart.upload_sessions import UploadSessions
-from dynafs.ports import Facts
-from dynafs.ring.fragments import Place
-from dynafs.wire.messages.chunks import StatChunks
-from dynafs.wire.messages.reclaim import AcceptLosses
+from dynafs.local.ports import Facts
+from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.references import all_chunk_ids
+from dynafs.objects.multipart.upload_sessions import UploadSessions
 
 #: After this time, a step ends with its current turn.
 STEP_S = 2.0

@@ -10,15 +10,15 @@ from dynafs.admin.census.census_report import CensusReport
 from dynafs.admin.census.copy_count import CopyCount
 from dynafs.admin.census.record_scans import KeyRange, held_records
 from dynafs.background.garbage_collection.accepted_losses import is_accepted
-from dynafs.contents.files import FileReader
+from dynafs.cluster.jobs.job import REQUESTED_SHARE_MIN, STEP_PAUSE_S_MAX
+from dynafs.cluster.jobs.throttle import Throttle
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.reports import report_answer
+from dynafs.core.wire.messages.operations import CountCopies, Report
 from dynafs.errors import Overloaded, RemoteProtocolError, RingChanged
-from dynafs.jobs.job import REQUESTED_SHARE_MIN, STEP_PAUSE_S_MAX
-from dynafs.jobs.throttle import Throttle
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.reports import report_answer
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Facts
-from dynafs.wire.messages.operations import CountCopies, Report
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer, Facts
+from dynafs.objects.contents.files import FileReader
 
 #: Records counted before the event loop serves other tasks.
 TURN_RECORDS = 256

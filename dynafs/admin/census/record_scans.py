@@ -14,18 +14,18 @@ from operator import itemgetter
 from typing import NamedTuple
 
 from dynafs.admin.census.copy_count import Held
-from dynafs.catalog.page_shares import ring_share, rows_for
+from dynafs.cluster.jobs.tasks import note_failure
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.files.version import Record
+from dynafs.core.ring import LEAF_COUNT, file_hash, leaf_of, leaves_per_partition
+from dynafs.core.wire.features import PAGE_DIGESTS
+from dynafs.core.wire.messages.bulk import reply_rows
+from dynafs.core.wire.messages.records import ScannedRecords, ScanRecords
+from dynafs.core.wire.messages.trees import LEAVES_MAX, ReadLeaves
+from dynafs.core.wire.records import decode_record, record_digest
 from dynafs.errors import DynafsError, failure_code
-from dynafs.files.version import Record
-from dynafs.jobs.tasks import note_failure
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Answer
-from dynafs.ring import LEAF_COUNT, file_hash, leaf_of, leaves_per_partition
-from dynafs.wire.features import PAGE_DIGESTS
-from dynafs.wire.messages.bulk import reply_rows
-from dynafs.wire.messages.records import ScannedRecords, ScanRecords
-from dynafs.wire.messages.trees import LEAVES_MAX, ReadLeaves
-from dynafs.wire.records import decode_record, record_digest
+from dynafs.local.ports import Answer
+from dynafs.objects.catalog.page_shares import ring_share, rows_for
 
 #: Records that are decoded together, and requested together where pages are merged.
 PAGE_RECORDS = 512

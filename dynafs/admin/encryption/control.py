@@ -18,15 +18,15 @@ from dynafs.admin.encryption.unreadable_files import UnreadableCount
 from dynafs.admin.survey.node_status import StatusSurvey
 from dynafs.api.operating.encryption import EncryptionStatus, GiveUpPlan
 from dynafs.background.rebalance.policy_survey import PolicySurvey
-from dynafs.catalog.all_members import BRING_BACK, check_all_upgraded, drain_all_members
-from dynafs.catalog.keyring import Keyring
-from dynafs.catalog.upgrade_gate import UpgradeGate
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.ring.store_keys import StoreKeys
+from dynafs.core.wire import features
+from dynafs.core.wire.messages.ring import AddStoreKey, ShareKeptKeys
 from dynafs.errors import ChangeRefused, NotSafe, RequestInvalid
 from dynafs.errors.names import name_list
-from dynafs.membership.cluster import Cluster
-from dynafs.ring.store_keys import StoreKeys
-from dynafs.wire import features
-from dynafs.wire.messages.ring import AddStoreKey, ShareKeptKeys
+from dynafs.objects.catalog.all_members import BRING_BACK, check_all_upgraded, drain_all_members
+from dynafs.objects.catalog.keyring import Keyring
+from dynafs.objects.catalog.upgrade_gate import UpgradeGate
 
 _GIVING_UP = features.GIVING_UP_KEYS.name
 

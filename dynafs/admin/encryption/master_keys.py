@@ -5,12 +5,12 @@ from collections.abc import Collection, Mapping
 from dynafs.admin.survey.node_status import NodeReport
 from dynafs.api.operating.encryption import EncryptionStatus, NodeMasterKey, OtherMasterKey
 from dynafs.api.operating.status import Problem
-from dynafs.catalog.keyring import Keyring
 from dynafs.config import EncryptionSettings
 from dynafs.config.master_key import key_fingerprint
+from dynafs.core.ring.store_keys import StoreKeys
+from dynafs.core.wire.messages.ring import MasterKeyStatus
 from dynafs.errors.names import by_name, in_order, name_list
-from dynafs.ring.store_keys import StoreKeys
-from dynafs.wire.messages.ring import MasterKeyStatus
+from dynafs.objects.catalog.keyring import Keyring
 
 GIVE_KEY = "set encryption.master_key_file on {nodes} and restart; for a node that gets no key, encryption.is_keyless"
 _IF_LOST = "if that key is lost, run `dynafs encryption give-up`"

@@ -3,19 +3,19 @@
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
-from dynafs.catalog.keyring import Keyring, open_key_set
+from dynafs.cluster.membership import RingConsensus
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.kept_keys import KeptKeys
 from dynafs.config.master_key import key_fingerprint
+from dynafs.core.files.envelope import KEY_SIZE_BYTES, SALT_SIZE_BYTES
+from dynafs.core.files.file_key import wrap_key
+from dynafs.core.ring.store_keys import SKIPPED, KeySet, StoreKeys
+from dynafs.core.wire.messages.message import Stored
+from dynafs.core.wire.messages.ring import AddStoreKey, ShareKeptKeys
 from dynafs.errors import ChangeRefused
-from dynafs.files.envelope import KEY_SIZE_BYTES, SALT_SIZE_BYTES
-from dynafs.files.file_key import wrap_key
-from dynafs.membership import RingConsensus
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.kept_keys import KeptKeys
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Clock
-from dynafs.ring.store_keys import SKIPPED, KeySet, StoreKeys
-from dynafs.wire.messages.message import Stored
-from dynafs.wire.messages.ring import AddStoreKey, ShareKeptKeys
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer, Clock
+from dynafs.objects.catalog.keyring import Keyring, open_key_set
 
 #: Every rotation adds a key to the ring state.
 STORE_KEYS_MAX = 1000

@@ -6,16 +6,16 @@ from contextlib import suppress
 
 from dynafs.api.operating.encryption import UnreadableFiles
 from dynafs.background.rebalance.policy_survey import PolicySurvey
-from dynafs.catalog.listing import Listing, ListingReader
-from dynafs.contents.files import FileReader
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.core.files import FileName
+from dynafs.core.files.envelope import Envelope
+from dynafs.core.files.name import ROWS_PREFIX, UPLOADS_BUCKET, rows_bucket
+from dynafs.core.quorum import QuorumPolicy
 from dynafs.errors import NotFound, RequestInvalid
-from dynafs.files import FileName
-from dynafs.files.envelope import Envelope
-from dynafs.files.name import ROWS_PREFIX, UPLOADS_BUCKET, rows_bucket
-from dynafs.jobs.tasks import gather_bounded
-from dynafs.multipart.upload_sessions import UploadSessions
-from dynafs.ports import Clock
-from dynafs.quorum import QuorumPolicy
+from dynafs.local.ports import Clock
+from dynafs.objects.catalog.listing import Listing, ListingReader
+from dynafs.objects.contents.files import FileReader
+from dynafs.objects.multipart.upload_sessions import UploadSessions
 
 #: After this time, a step ends with its current page.
 STEP_S = 2.0

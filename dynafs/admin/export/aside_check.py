@@ -13,18 +13,18 @@ from itertools import islice
 from pathlib import Path
 from typing import TypeVar
 
+from dynafs.cluster.membership import DiskHistory
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.files import FileName, Record
+from dynafs.core.files.name import KEYS_BUCKET, SYSTEM_BUCKETS
+from dynafs.core.ring import file_hash
 from dynafs.errors import StoreError
-from dynafs.files import FileName, Record
-from dynafs.files.name import KEYS_BUCKET, SYSTEM_BUCKETS
-from dynafs.membership import DiskHistory
-from dynafs.membership.cluster import Cluster
-from dynafs.observe.supervision import cancel_and_wait, supervised
-from dynafs.ports import Store
-from dynafs.ring import file_hash
-from dynafs.storage.index.read_only_index import ReadOnlyIndex
-from dynafs.storage.index.stored import stored_record
-from dynafs.storage.index_asides import is_unchecked, mark_checked
-from dynafs.storage.remains import Remains
+from dynafs.local.observe.supervision import cancel_and_wait, supervised
+from dynafs.local.ports import Store
+from dynafs.local.storage.index.read_only_index import ReadOnlyIndex
+from dynafs.local.storage.index.stored import stored_record
+from dynafs.local.storage.index_asides import is_unchecked, mark_checked
+from dynafs.local.storage.remains import Remains
 
 T = TypeVar("T")
 

@@ -4,10 +4,10 @@ from collections.abc import Collection, Iterator, Sequence
 
 from dynafs.admin.export.report import Entry
 from dynafs.admin.export.source import Source
+from dynafs.core.ring.fragments import DATA_SLOTS, slot_of
+from dynafs.core.ring.transition import RingState
+from dynafs.core.ring.view import RingView
 from dynafs.errors.names import name_list
-from dynafs.ring.fragments import DATA_SLOTS, slot_of
-from dynafs.ring.transition import RingState
-from dynafs.ring.view import RingView
 
 
 def check_coverage(sources: Sequence[Source], copies: int) -> Iterator[Entry]:

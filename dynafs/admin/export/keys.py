@@ -5,13 +5,13 @@ from contextlib import suppress
 from pathlib import Path
 
 from dynafs.admin.export.source import Source
-from dynafs.catalog.keyring import OpenedKeys
 from dynafs.config.master_key import MASTER_KEYS, parse_master_key
 from dynafs.config.secret_files import SIZE_BYTES_MAX
 from dynafs.config.user_files import decode_text, user_path
+from dynafs.core.files.envelope import KEY_SIZE_BYTES, Envelope
+from dynafs.core.files.file_key import FileKey, RangeDecryptor
 from dynafs.errors import CustomerKeyRequired, CustomerKeyWrong, MasterKeyGivenUp, MasterKeyUnavailable, RequestInvalid
-from dynafs.files.envelope import KEY_SIZE_BYTES, Envelope
-from dynafs.files.file_key import FileKey, RangeDecryptor
+from dynafs.objects.catalog.keyring import OpenedKeys
 
 
 def read_key(path: Path) -> bytes:

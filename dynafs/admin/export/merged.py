@@ -8,11 +8,11 @@ from operator import itemgetter
 
 from dynafs.admin.export.coverage import why_missing
 from dynafs.admin.export.source import Source
+from dynafs.core.files import FileName, Record, Version
+from dynafs.core.files.manifest import split_ids
+from dynafs.core.ring.fragments import SLOTS, fragment_id
+from dynafs.core.wire.erasure import decode
 from dynafs.errors import ChunkMissing, StoreCorrupt, StoreRefused
-from dynafs.files import FileName, Record, Version
-from dynafs.files.manifest import split_ids
-from dynafs.ring.fragments import SLOTS, fragment_id
-from dynafs.wire.erasure import decode
 
 
 class MergedSources:

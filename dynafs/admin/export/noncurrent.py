@@ -3,8 +3,8 @@
 from datetime import UTC, datetime
 
 from dynafs.admin.export.target import VERSIONS_FOLDER
-from dynafs.files import FileName, Version
-from dynafs.files.history.rows import is_below, resolve, version_in
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.history.rows import is_below, resolve, version_in
 
 
 def noncurrent_in(row: Version, head: Version | None) -> Version | None:

@@ -9,9 +9,9 @@ from pathlib import Path
 
 from dynafs.admin.export.merged import MergedSources
 from dynafs.admin.export.source import Source
-from dynafs.files import FileName, Version
-from dynafs.files.manifest import split_ids
-from dynafs.files.name import KEYS_BUCKET, SYSTEM_BUCKETS, TARGETS_BUCKET
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.manifest import split_ids
+from dynafs.core.files.name import KEYS_BUCKET, SYSTEM_BUCKETS, TARGETS_BUCKET
 
 
 def changes_undone(data: Path, index_home: Path, checkpoint: Path) -> Iterator[tuple[str, str]]:

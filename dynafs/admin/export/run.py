@@ -17,11 +17,11 @@ from dynafs.admin.export.report import Entry
 from dynafs.admin.export.source import Source
 from dynafs.admin.export.target import REPORT_FILE, Target
 from dynafs.config.folder_sync import sync_folder_if_possible
+from dynafs.core.files import FileName, Record, Version
+from dynafs.core.files.name import ROWS_PREFIX, SYSTEM_BUCKETS
 from dynafs.errors import DynafsError
-from dynafs.files import FileName, Record, Version
-from dynafs.files.name import ROWS_PREFIX, SYSTEM_BUCKETS
-from dynafs.storage.directory import FORMER_PREFIX
-from dynafs.storage.listing import files_in
+from dynafs.local.storage.directory import FORMER_PREFIX
+from dynafs.local.storage.listing import files_in
 
 
 def export_files(

@@ -10,25 +10,25 @@ from pathlib import Path
 
 import msgspec
 
+from dynafs.cluster.membership.disk_history import GENERATION_FACT, STATE_FACT, RefillState
+from dynafs.cluster.membership.kept_keys import KEPT_KEYS_FACT, decode_kept_keys
+from dynafs.cluster.membership.stored_ring import read_ring_file, stored_ring
 from dynafs.config.obstacles import raise_if_obstacle
+from dynafs.core.files import Record
+from dynafs.core.ring.store_keys import KeySet
+from dynafs.core.ring.transition import RingState
+from dynafs.core.wire.records import decode_record
 from dynafs.errors import DynafsError, StoreError, StoreRefused
-from dynafs.files import Record
-from dynafs.membership.disk_history import GENERATION_FACT, STATE_FACT, RefillState
-from dynafs.membership.kept_keys import KEPT_KEYS_FACT, decode_kept_keys
-from dynafs.membership.stored_ring import read_ring_file, stored_ring
-from dynafs.ring.store_keys import KeySet
-from dynafs.ring.transition import RingState
-from dynafs.storage.access import check_access
-from dynafs.storage.directory import DIRECTORY_FORMAT, IDENTITY_FILE, LOCK_FILE, Identity
-from dynafs.storage.disk import ChunkPlace
-from dynafs.storage.index.marker_rows import MARKED
-from dynafs.storage.index.read_only_index import ReadOnlyIndex
-from dynafs.storage.index_home import has_index_of
-from dynafs.storage.offline_repair import is_index_behind
-from dynafs.storage.posix_disk import PosixSegments
-from dynafs.storage.recovery import indexed_key, read_chunk_at, scan_segment
-from dynafs.storage.remains import Remains
-from dynafs.wire.records import decode_record
+from dynafs.local.storage.access import check_access
+from dynafs.local.storage.directory import DIRECTORY_FORMAT, IDENTITY_FILE, LOCK_FILE, Identity
+from dynafs.local.storage.disk import ChunkPlace
+from dynafs.local.storage.index.marker_rows import MARKED
+from dynafs.local.storage.index.read_only_index import ReadOnlyIndex
+from dynafs.local.storage.index_home import has_index_of
+from dynafs.local.storage.offline_repair import is_index_behind
+from dynafs.local.storage.posix_disk import PosixSegments
+from dynafs.local.storage.recovery import indexed_key, read_chunk_at, scan_segment
+from dynafs.local.storage.remains import Remains
 
 
 class Source:

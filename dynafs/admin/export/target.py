@@ -11,9 +11,9 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from dynafs.config.path_checks import lexists
+from dynafs.core.files import FileName
 from dynafs.errors import StoreRefused
-from dynafs.files import FileName
-from dynafs.storage.directory import PRIVATE_DIRECTORY
+from dynafs.local.storage.directory import PRIVATE_DIRECTORY
 
 REPORT_FILE = "_report.jsonl"
 PARTIAL_FILE = "_partial"

@@ -7,16 +7,16 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from dynafs.catalog.listing import ListingReader
-from dynafs.catalog.upload_usage import UploadUsage
-from dynafs.catalog.usage import UsageReader
+from dynafs.cluster.jobs.tasks import BoundedTasks
+from dynafs.core.files.quota import COUNTS_UPLOADS, Quota
+from dynafs.core.quorum import QuorumPolicy
 from dynafs.errors import DynafsError
-from dynafs.files.quota import COUNTS_UPLOADS, Quota
-from dynafs.jobs.tasks import BoundedTasks
-from dynafs.observe import metrics
-from dynafs.observe.bucket_traffic import BUCKETS_MAX
-from dynafs.ports import Clock, Usage
-from dynafs.quorum import QuorumPolicy
+from dynafs.local.observe import metrics
+from dynafs.local.observe.bucket_traffic import BUCKETS_MAX
+from dynafs.local.ports import Clock, Usage
+from dynafs.objects.catalog.listing import ListingReader
+from dynafs.objects.catalog.upload_usage import UploadUsage
+from dynafs.objects.catalog.usage import UsageReader
 
 PAGE_BUCKETS = 256
 #: A scrape waits this long for a count, and otherwise shows the one before.

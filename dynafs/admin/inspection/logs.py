@@ -4,15 +4,15 @@ import math
 from operator import attrgetter
 
 from dynafs.api.operating.inspection import EVENTS_MAX, LOG_LEVELS, LogEvent, LogReach, Logs
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.reports import ask_reports, nodes_named, report_answer
 from dynafs.config import Settings
 from dynafs.config.redaction import Redactor
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.reports import ask_reports, nodes_named, report_answer
-from dynafs.observe.recent_log import RECENT_LOG, KeptEvent
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer
-from dynafs.wire.messages.inspection import ReadLog
-from dynafs.wire.messages.operations import Report
+from dynafs.core.wire.messages.inspection import ReadLog
+from dynafs.core.wire.messages.operations import Report
+from dynafs.local.observe.recent_log import RECENT_LOG, KeptEvent
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer
 
 
 class LogSurvey:

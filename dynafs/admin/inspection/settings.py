@@ -3,15 +3,15 @@
 from collections.abc import Mapping
 
 from dynafs.api.operating.inspection import Setting, SettingsInForce
-from dynafs.catalog.buckets import Buckets
+from dynafs.cluster.membership import SelfStatus
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.reports import ask_reports, nodes_named, report_answer
 from dynafs.config import Settings
 from dynafs.config.origins import Origin, program_origins
 from dynafs.config.redaction import Redactor, is_secret, values_of
-from dynafs.membership import SelfStatus
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.reports import ask_reports, nodes_named, report_answer
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.wire.messages.inspection import ReadSettings
+from dynafs.core.wire.messages.inspection import ReadSettings
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.objects.catalog.buckets import Buckets
 
 
 class SettingsSurvey:

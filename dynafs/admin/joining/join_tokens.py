@@ -18,20 +18,20 @@ import msgspec
 from dynafs.admin.joining.newcomers import Newcomers
 from dynafs.admin.joining.node_trust import NodeTrust
 from dynafs.api.operating.join_tokens import IssuedJoinToken
-from dynafs.certificates.stored import authority_in
+from dynafs.cluster.membership.cluster import Cluster
 from dynafs.config import Settings
 from dynafs.config.addresses import is_unspecified
+from dynafs.core.ring.machines import machine_in
+from dynafs.core.ring.node_keys import fingerprint
+from dynafs.core.wire.handshake_messages import Exchange, JoinRequest
+from dynafs.core.wire.join import Claim, Denial, Grant, IssuerExchange, JoinToken, token_key
+from dynafs.core.wire.noise import KEY_SIZE_BYTES
 from dynafs.errors import DynafsError, JoinRefused
 from dynafs.errors.names import name_list
-from dynafs.membership.cluster import Cluster
-from dynafs.observe.events import get_logger
-from dynafs.ports import Clock, Store
-from dynafs.ring.machines import machine_in
-from dynafs.ring.node_keys import fingerprint
-from dynafs.storage.index.stored import decode_stored
-from dynafs.wire.handshake_messages import Exchange, JoinRequest
-from dynafs.wire.join import Claim, Denial, Grant, IssuerExchange, JoinToken, token_key
-from dynafs.wire.noise import KEY_SIZE_BYTES
+from dynafs.local.certificates.stored import authority_in
+from dynafs.local.observe.events import get_logger
+from dynafs.local.ports import Clock, Store
+from dynafs.local.storage.index.stored import decode_stored
 
 log = get_logger()
 

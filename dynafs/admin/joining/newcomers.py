@@ -5,11 +5,11 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
 from dynafs.admin.survey.node_status import REACHED_PAUSE_S
-from dynafs.jobs.job import JobRegistry
-from dynafs.membership import Gossip
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.gossip import GossipMember, NodeInfo
-from dynafs.ring.history import Past
+from dynafs.cluster.jobs.job import JobRegistry
+from dynafs.cluster.membership import Gossip
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.gossip import GossipMember, NodeInfo
+from dynafs.core.ring.history import Past
 
 #: Connected nodes remembered.
 SEEN_MAX = 1000

@@ -6,22 +6,22 @@ from contextlib import suppress
 import msgspec
 
 from dynafs.api.operating.status import Problem
+from dynafs.cluster.jobs.job import JobRegistry
+from dynafs.cluster.membership import RingConsensus
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.facts import put_fact_soon
+from dynafs.cluster.membership.peer_keys import PeerKeys
 from dynafs.config import TimeoutSettings
+from dynafs.core.ring.names import checked_node
+from dynafs.core.ring.node_keys import NO_KEY, fingerprint
+from dynafs.core.ring.transition import RingState
+from dynafs.core.wire.messages.message import Stored
+from dynafs.core.wire.messages.operations import AcceptKey
 from dynafs.errors import ChangeRefused, DynafsError, NotFound, RequestInvalid, RingUndecided
 from dynafs.errors.names import by_name, name_list
-from dynafs.jobs.job import JobRegistry
-from dynafs.membership import RingConsensus
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.facts import put_fact_soon
-from dynafs.membership.peer_keys import PeerKeys
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Clock, Store
-from dynafs.ring.names import checked_node
-from dynafs.ring.node_keys import NO_KEY, fingerprint
-from dynafs.ring.transition import RingState
-from dynafs.storage.index.stored import decode_stored
-from dynafs.wire.messages.message import Stored
-from dynafs.wire.messages.operations import AcceptKey
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer, Clock, Store
+from dynafs.local.storage.index.stored import decode_stored
 
 SALT_SIZE_BYTES = 16
 #: The keys that wait to be pinned. That takes until a dead member is replaced, so they must outlast a restart.

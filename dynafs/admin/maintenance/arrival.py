@@ -16,9 +16,9 @@ from contextlib import suppress
 
 from dynafs.admin.survey.node_status import StatusSurvey
 from dynafs.background.resync.fragment_refill import FragmentRefill
-from dynafs.membership.cluster import Cluster
-from dynafs.observe.supervision import cancel_and_wait, supervised
-from dynafs.ring.safety import undecodable
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.ring.safety import undecodable
+from dynafs.local.observe.supervision import cancel_and_wait, supervised
 
 #: The longest wait for connections once the node has a quorum. DNS caches in clusters commonly keep an answer for 30 s.
 MEETING_S_MAX = 120.0

@@ -7,15 +7,15 @@ from datetime import UTC, datetime
 
 from dynafs.api.operating.clocks import DateConfirmation
 from dynafs.api.times import fixed_time
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.last_run import LastRun
+from dynafs.cluster.membership.reports import all_nodes
+from dynafs.core.wire.messages.message import Stored
+from dynafs.core.wire.messages.operations import ConfirmDate
+from dynafs.core.wire.messages.records import ReadClock
 from dynafs.errors import PeerOutdated, RequestInvalid
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.last_run import LastRun
-from dynafs.membership.reports import all_nodes
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Clock
-from dynafs.wire.messages.message import Stored
-from dynafs.wire.messages.operations import ConfirmDate
-from dynafs.wire.messages.records import ReadClock
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer, Clock
 
 
 def utc_date(unix_ms: int) -> str:

@@ -13,27 +13,27 @@ from dynafs.admin.replicas.copies import CopyInspector
 from dynafs.admin.survey.node_status import NodeReport, StatusSurvey
 from dynafs.admin.survey.remedies import named_buckets, recover_without
 from dynafs.background.rebalance.policy_survey import PolicySurvey, QuorumsInUse
+from dynafs.cluster.jobs.job import JobRegistry
+from dynafs.cluster.membership import SelfStatus
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.reports import check_known
+from dynafs.cluster.replica.hints import HintBook
+from dynafs.core.quorum import majority_of
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.fragments import DATA_SLOTS
+from dynafs.core.ring.names import BYTES_PER_S_MAX, checked_node
+from dynafs.core.ring.plan import Plan
+from dynafs.core.ring.ring import Ring
+from dynafs.core.ring.safety import count_short, reason_of
+from dynafs.core.ring.transition import Step
+from dynafs.core.wire import features
+from dynafs.core.wire.messages.message import Stored
+from dynafs.core.wire.messages.operations import LimitJob, RestartNode, SetDraining
 from dynafs.errors import DynafsError, NotFound, NotSafe, RequestInvalid
 from dynafs.errors.names import by_name, name_list
-from dynafs.jobs.job import JobRegistry
-from dynafs.membership import SelfStatus
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.reports import check_known
-from dynafs.observe.events import get_logger
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer
-from dynafs.quorum import majority_of
-from dynafs.replica.hints import HintBook
-from dynafs.ring.change import Change
-from dynafs.ring.fragments import DATA_SLOTS
-from dynafs.ring.names import BYTES_PER_S_MAX, checked_node
-from dynafs.ring.plan import Plan
-from dynafs.ring.ring import Ring
-from dynafs.ring.safety import count_short, reason_of
-from dynafs.ring.transition import Step
-from dynafs.wire import features
-from dynafs.wire.messages.message import Stored
-from dynafs.wire.messages.operations import LimitJob, RestartNode, SetDraining
+from dynafs.local.observe.events import get_logger
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer
 
 log = get_logger()
 

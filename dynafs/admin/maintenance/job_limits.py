@@ -8,9 +8,9 @@ from collections import Counter
 from collections.abc import Mapping
 
 from dynafs.admin.survey.node_status import NodeReport
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.wire.messages.operations import LimitJob
 from dynafs.errors import NotFound, failure_code
-from dynafs.membership.cluster import Cluster
-from dynafs.wire.messages.operations import LimitJob
 
 
 async def pass_on_limits(cluster: Cluster, reports: Mapping[str, NodeReport]) -> None:

@@ -4,12 +4,12 @@ import msgspec
 
 from dynafs.admin.maintenance.draining import CANNOT_RESTART, Maintenance
 from dynafs.api.operating.nodes import RestartCheck
-from dynafs.membership import SelfStatus
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.reports import check_known, report_answer
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer
-from dynafs.wire.messages.operations import CheckRestart, Report, decode_report
+from dynafs.cluster.membership import SelfStatus
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.reports import check_known, report_answer
+from dynafs.core.wire.messages.operations import CheckRestart, Report, decode_report
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer
 
 #: Time for the installed version to answer; less than clients wait for a response.
 CHECK_TIMEOUT_S = 40.0

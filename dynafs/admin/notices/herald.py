@@ -7,22 +7,22 @@ from contextlib import suppress
 import msgspec
 from msgspec.structs import replace
 
-from dynafs.access.targets import Target
 from dynafs.admin.notices.damper import CALM_CHECKS, DELAY_CHECKS, Damper, fingerprints
 from dynafs.admin.notices.ledger import Ledger
 from dynafs.admin.notices.message import status_message
 from dynafs.api.notifications import StatusMessage
 from dynafs.api.operating.status import ClusterStatus
-from dynafs.catalog.targets import Targets
+from dynafs.cluster.membership.cluster import Cluster
 from dynafs.config import Settings
+from dynafs.core.access.targets import Target
+from dynafs.core.wire.messages.operations import ShareLedger
 from dynafs.errors import DynafsError
-from dynafs.events.courier import Courier
-from dynafs.membership.cluster import Cluster
-from dynafs.observe import metrics
-from dynafs.observe.events import get_logger
-from dynafs.observe.supervision import cancel_and_wait, supervised
-from dynafs.ports import Clock, Store
-from dynafs.wire.messages.operations import ShareLedger
+from dynafs.local.observe import metrics
+from dynafs.local.observe.events import get_logger
+from dynafs.local.observe.supervision import cancel_and_wait, supervised
+from dynafs.local.ports import Clock, Store
+from dynafs.objects.catalog.targets import Targets
+from dynafs.objects.events.courier import Courier
 
 log = get_logger()
 

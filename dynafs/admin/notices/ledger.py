@@ -8,15 +8,15 @@ from contextlib import suppress
 import msgspec
 
 from dynafs.api.notifications import StatusMessage
-from dynafs.catalog.targets import StatusTargets
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.facts import put_fact_soon
+from dynafs.cluster.membership.reports import ask_report, report_answer
+from dynafs.core.wire.messages.operations import Report, ShareLedger, decode_report
 from dynafs.errors import DynafsError
-from dynafs.events.pages import Backlog
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.facts import put_fact_soon
-from dynafs.membership.reports import ask_report, report_answer
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Store
-from dynafs.wire.messages.operations import Report, ShareLedger, decode_report
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer, Store
+from dynafs.objects.catalog.targets import StatusTargets
+from dynafs.objects.events.pages import Backlog
 
 LEDGER_FACT = "status_ledger"
 

@@ -6,9 +6,6 @@ from functools import partial
 import msgspec
 from msgspec import UNSET
 
-from dynafs.access import ANONYMOUS_ID, Action
-from dynafs.access.policy.bucket_rules import policy_text
-from dynafs.access.rights import BUCKET_RIGHTS, given_by
 from dynafs.admin.provisioning.catalog import Catalog, State
 from dynafs.admin.provisioning.file_acls import exported_mode, plan_file_acls
 from dynafs.admin.provisioning.first_format import with_filtered_rules
@@ -18,20 +15,23 @@ from dynafs.admin.provisioning.policies import plan_bucket_policy
 from dynafs.admin.provisioning.settings import SETTINGS, value_of
 from dynafs.admin.provisioning.versioning import exported_versioning, plan_versioning
 from dynafs.api.spec import BucketSpec, SpecChange
-from dynafs.catalog import blocked_encryption
-from dynafs.catalog.acls import IGNORED_ACL
-from dynafs.catalog.bucket_settings import stored_setting
-from dynafs.catalog.buckets import MAKER
-from dynafs.catalog.keyring import SETTING as ENCRYPTION
+from dynafs.core.access import ANONYMOUS_ID, Action
+from dynafs.core.access.policy.bucket_rules import policy_text
+from dynafs.core.access.rights import BUCKET_RIGHTS, given_by
+from dynafs.core.files import BucketPolicy, quota, website
+from dynafs.core.files.acl_controls import SWITCHES
+from dynafs.core.files.lifecycle import Lifecycle
+from dynafs.core.files.name import NOT_FOR_S3, S3_BUCKET_PATTERN, check_bucket
+from dynafs.core.files.notifications import rules_of
+from dynafs.core.files.versioning import versioning_of
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.core.wire import features
 from dynafs.errors import RequestInvalid
-from dynafs.files import BucketPolicy, quota, website
-from dynafs.files.acl_controls import SWITCHES
-from dynafs.files.lifecycle import Lifecycle
-from dynafs.files.name import NOT_FOR_S3, S3_BUCKET_PATTERN, check_bucket
-from dynafs.files.notifications import rules_of
-from dynafs.files.versioning import versioning_of
-from dynafs.quorum import QuorumPolicy
-from dynafs.wire import features
+from dynafs.objects.catalog import blocked_encryption
+from dynafs.objects.catalog.acls import IGNORED_ACL
+from dynafs.objects.catalog.bucket_settings import stored_setting
+from dynafs.objects.catalog.buckets import MAKER
+from dynafs.objects.catalog.keyring import SETTING as ENCRYPTION
 
 
 def export_bucket(state: State, name: str) -> BucketSpec:

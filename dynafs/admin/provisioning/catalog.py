@@ -4,29 +4,29 @@ import asyncio
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from dynafs.access import ANONYMOUS_ID, AccessKey
-from dynafs.access.key import new_anonymous_key
-from dynafs.access.provider import PROVIDER_PREFIX
-from dynafs.access.targets import Target
-from dynafs.catalog.access_keys import AccessKeys
-from dynafs.catalog.blocked_encryption import BlockedEncryption
-from dynafs.catalog.bucket_deletion import BucketDeleter
-from dynafs.catalog.bucket_quorums import BucketQuorums
-from dynafs.catalog.bucket_settings import BucketSettings
-from dynafs.catalog.buckets import Buckets
-from dynafs.catalog.file_acls import FileAclSwitch
-from dynafs.catalog.keyring import Keyring
-from dynafs.catalog.notifications import BucketNotifications
-from dynafs.catalog.policies import BucketPolicies
-from dynafs.catalog.public_access import PublicAccess
-from dynafs.catalog.quotas import Quotas
-from dynafs.catalog.upgrade_gate import UpgradeGate
-from dynafs.catalog.versioning import VersioningSwitch
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.access import ANONYMOUS_ID, AccessKey
+from dynafs.core.access.key import new_anonymous_key
+from dynafs.core.access.provider import PROVIDER_PREFIX
+from dynafs.core.access.targets import Target
+from dynafs.core.files import BucketPolicy
 from dynafs.errors import NotFound
-from dynafs.files import BucketPolicy
-from dynafs.gateway import FileGateway
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Clock
+from dynafs.local.ports import Clock
+from dynafs.objects.catalog.access_keys import AccessKeys
+from dynafs.objects.catalog.blocked_encryption import BlockedEncryption
+from dynafs.objects.catalog.bucket_deletion import BucketDeleter
+from dynafs.objects.catalog.bucket_quorums import BucketQuorums
+from dynafs.objects.catalog.bucket_settings import BucketSettings
+from dynafs.objects.catalog.buckets import Buckets
+from dynafs.objects.catalog.file_acls import FileAclSwitch
+from dynafs.objects.catalog.keyring import Keyring
+from dynafs.objects.catalog.notifications import BucketNotifications
+from dynafs.objects.catalog.policies import BucketPolicies
+from dynafs.objects.catalog.public_access import PublicAccess
+from dynafs.objects.catalog.quotas import Quotas
+from dynafs.objects.catalog.upgrade_gate import UpgradeGate
+from dynafs.objects.catalog.versioning import VersioningSwitch
+from dynafs.objects.gateway import FileGateway
 
 #: Buckets that are read at the same time.
 PAGE_BUCKETS = 100

@@ -8,7 +8,7 @@ from msgspec import UNSET, UnsetType
 
 from dynafs.admin.provisioning.plan import Plan, Step
 from dynafs.api.spec import ClusterSpec, SpecChange
-from dynafs.ring.transition import RingState
+from dynafs.core.ring.transition import RingState
 
 
 class ClusterSwitches(NamedTuple):

@@ -5,13 +5,13 @@ from functools import partial
 
 from msgspec import UNSET
 
-from dynafs.access import ANONYMOUS_ID, Action
-from dynafs.access.policy import parse_policy
-from dynafs.access.policy.bucket_rules import rules_of
-from dynafs.access.policy.visitors import grants_files, opens_files
 from dynafs.admin.provisioning.plan import Plan, Step
 from dynafs.api.spec import BucketSpec
-from dynafs.files.acls import SETTING, AclMode, mode_of
+from dynafs.core.access import ANONYMOUS_ID, Action
+from dynafs.core.access.policy import parse_policy
+from dynafs.core.access.policy.bucket_rules import rules_of
+from dynafs.core.access.policy.visitors import grants_files, opens_files
+from dynafs.core.files.acls import SETTING, AclMode, mode_of
 
 _BECOMES_PUBLIC = (
     "becomes public, and objects stored with the ACL private are public too; "

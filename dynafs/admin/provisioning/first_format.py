@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from dynafs.admin.provisioning.plan import Plan
 from dynafs.api.spec import BucketSpec, Place, Spec
-from dynafs.files.lifecycle import Lifecycle
+from dynafs.core.files.lifecycle import Lifecycle
 
 _ADVICE = "needs format = 2 in a table [spec], and a client of 0.3.0 or later"
 

@@ -14,21 +14,21 @@ from typing import Any
 import msgspec
 from msgspec import UNSET
 
-from dynafs.access import ANONYMOUS_ID, AccessKey, check_key_id
-from dynafs.access.key import FIRST_KEY_ID, check_secret, new_anonymous_key, weak_secret_warning
-from dynafs.access.owned_buckets import inheritance_warning
-from dynafs.access.policy.document import is_reformatted
-from dynafs.access.policy.key_policies import key_policy_text
-from dynafs.access.rights import given_by
 from dynafs.admin.provisioning.catalog import State
 from dynafs.admin.provisioning.plan import Plan, Step, given_fields
 from dynafs.admin.provisioning.policies import check_storable
 from dynafs.api.oidc import RoleSpec
 from dynafs.api.spec import KeySpec, Place, SpecChange
-from dynafs.catalog.buckets import MAKER
+from dynafs.core.access import ANONYMOUS_ID, AccessKey, check_key_id
+from dynafs.core.access.key import FIRST_KEY_ID, check_secret, new_anonymous_key, weak_secret_warning
+from dynafs.core.access.owned_buckets import inheritance_warning
+from dynafs.core.access.policy.document import is_reformatted
+from dynafs.core.access.policy.key_policies import key_policy_text
+from dynafs.core.access.rights import given_by
+from dynafs.core.wire import features
 from dynafs.errors import NotFound, RequestInvalid
-from dynafs.gateway.authorization import ROOT_KEY
-from dynafs.wire import features
+from dynafs.objects.catalog.buckets import MAKER
+from dynafs.objects.gateway.authorization import ROOT_KEY
 
 _EPOCH = datetime.fromtimestamp(0, UTC)
 _MS = timedelta(milliseconds=1)

@@ -1,12 +1,12 @@
 """Warns when a spec makes a key or role admin of a locked bucket, by changing either of them."""
 
-from dynafs.access import AccessKey
-from dynafs.access.policy import parse_policy
-from dynafs.access.policy.lock_admins import is_lock_admin, is_operator, key_warning, owner_warning, policy_warning
 from dynafs.admin.provisioning.keys import planned_key
 from dynafs.admin.provisioning.plan import Plan
-from dynafs.catalog.buckets import MAKER
-from dynafs.files.versioning import versioning_of
+from dynafs.core.access import AccessKey
+from dynafs.core.access.policy import parse_policy
+from dynafs.core.access.policy.lock_admins import is_lock_admin, is_operator, key_warning, owner_warning, policy_warning
+from dynafs.core.files.versioning import versioning_of
+from dynafs.objects.catalog.buckets import MAKER
 
 
 def warn_of_lock_admins(plan: Plan) -> None:

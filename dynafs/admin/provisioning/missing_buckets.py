@@ -1,9 +1,9 @@
 """Warns when a spec gives a key or role permissions on a bucket that neither it nor the cluster has."""
 
-from dynafs.access import AccessKey
-from dynafs.access.missing_buckets import SUGGESTIONS_MAX, expected_buckets, missing_warning
 from dynafs.admin.provisioning.keys import planned_key
 from dynafs.admin.provisioning.plan import Plan
+from dynafs.core.access import AccessKey
+from dynafs.core.access.missing_buckets import SUGGESTIONS_MAX, expected_buckets, missing_warning
 
 
 def warn_of_missing_buckets(plan: Plan) -> None:

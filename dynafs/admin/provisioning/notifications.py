@@ -5,16 +5,16 @@ from functools import partial
 
 from msgspec import UNSET
 
-from dynafs.access import Action
-from dynafs.access.targets import TARGETS_MAX, Target, defined_target
 from dynafs.admin.provisioning.first_format import prunes_newer, removes_newer
 from dynafs.admin.provisioning.plan import Plan, Step
 from dynafs.api.notifications import TargetSpec
 from dynafs.api.spec import BucketSpec, SpecChange
-from dynafs.catalog.bucket_settings import stored_setting
+from dynafs.core.access import Action
+from dynafs.core.access.targets import TARGETS_MAX, Target, defined_target
+from dynafs.core.files.notifications import SETTING, check_rules, rules_of, rules_setting
+from dynafs.core.wire import features
 from dynafs.errors import RequestInvalid
-from dynafs.files.notifications import SETTING, check_rules, rules_of, rules_setting
-from dynafs.wire import features
+from dynafs.objects.catalog.bucket_settings import stored_setting
 
 
 def export_target(target: Target, *, with_path: bool) -> TargetSpec:

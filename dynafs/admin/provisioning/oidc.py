@@ -14,9 +14,15 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import asdict, replace
 
-from dynafs.access import ANONYMOUS_ID, AccessKey, check_key_id
-from dynafs.access.key import FIRST_KEY_ID, ROOT_KEY, SECRET_SIZE_BYTES
-from dynafs.access.provider import (
+from dynafs.admin.provisioning.catalog import State
+from dynafs.admin.provisioning.first_format import prunes_newer, removes_newer
+from dynafs.admin.provisioning.keys import changed_fields, export_key, with_fields
+from dynafs.admin.provisioning.plan import Plan, Step, given_fields
+from dynafs.api.oidc import ProviderSpec, RoleSpec
+from dynafs.api.spec import Place, SpecChange
+from dynafs.core.access import ANONYMOUS_ID, AccessKey, check_key_id
+from dynafs.core.access.key import FIRST_KEY_ID, ROOT_KEY, SECRET_SIZE_BYTES
+from dynafs.core.access.provider import (
     PROVIDER_PREFIX,
     PROVIDERS_MAX,
     Provider,
@@ -26,15 +32,9 @@ from dynafs.access.provider import (
     client_secret_in,
     is_protected,
 )
-from dynafs.access.role_warnings import ENTRA_HOSTS, open_to_world, warnings_of
-from dynafs.admin.provisioning.catalog import State
-from dynafs.admin.provisioning.first_format import prunes_newer, removes_newer
-from dynafs.admin.provisioning.keys import changed_fields, export_key, with_fields
-from dynafs.admin.provisioning.plan import Plan, Step, given_fields
-from dynafs.api.oidc import ProviderSpec, RoleSpec
-from dynafs.api.spec import Place, SpecChange
+from dynafs.core.access.role_warnings import ENTRA_HOSTS, open_to_world, warnings_of
+from dynafs.core.wire import features
 from dynafs.errors import KeyExists, NotFound, RequestInvalid
-from dynafs.wire import features
 
 #: {setting that came later than single sign-on itself: its feature}
 _LATER = {"like": features.ROLE_PATTERNS, "strict_audience": features.STRICT_AUDIENCE}

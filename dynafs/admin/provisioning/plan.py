@@ -7,9 +7,9 @@ from typing import Any, NamedTuple, cast
 import msgspec
 from msgspec import UNSET
 
-from dynafs.access import ANONYMOUS_ID, Action
 from dynafs.admin.provisioning.catalog import Catalog, State
 from dynafs.api.spec import Place, Spec, SpecChange, SpecOutcome, SpecRemark
+from dynafs.core.access import ANONYMOUS_ID, Action
 from dynafs.errors import BucketNotEmpty, BucketStateInvalid, Forbidden, NotSafe, NotSupported, RequestInvalid
 
 

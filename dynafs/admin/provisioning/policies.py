@@ -5,15 +5,15 @@ from collections.abc import Mapping
 
 from msgspec import UNSET
 
-from dynafs.access import Action
-from dynafs.access.policy import Policy, parse_policy
-from dynafs.access.policy.bucket_rules import policy_text, rules_of
-from dynafs.access.policy.document import is_reformatted
-from dynafs.access.rights import BUCKET_RIGHTS
 from dynafs.admin.provisioning.plan import Plan, Step
 from dynafs.api.spec import BucketSpec, SpecChange
+from dynafs.core.access import Action
+from dynafs.core.access.policy import Policy, parse_policy
+from dynafs.core.access.policy.bucket_rules import policy_text, rules_of
+from dynafs.core.access.policy.document import is_reformatted
+from dynafs.core.access.rights import BUCKET_RIGHTS
+from dynafs.core.files.acl_controls import LEGACY_POLICY, SWITCHES, switches_of
 from dynafs.errors import PublicAccessBlocked
-from dynafs.files.acl_controls import LEGACY_POLICY, SWITCHES, switches_of
 
 _BLOCK = "BlockPublicPolicy"
 

@@ -4,8 +4,6 @@ from collections.abc import Awaitable, Callable
 
 import msgspec
 
-from dynafs.access import ANONYMOUS_ID, AccessKey, Action
-from dynafs.access.policy import NO_CONTEXT, RequestContext
 from dynafs.admin.provisioning.buckets import export_bucket, plan_buckets
 from dynafs.admin.provisioning.catalog import Catalog
 from dynafs.admin.provisioning.cluster import ClusterSwitches, export_cluster, plan_cluster
@@ -17,6 +15,8 @@ from dynafs.admin.provisioning.notifications import export_target, plan_target_r
 from dynafs.admin.provisioning.oidc import export_provider, export_role, plan_oidc
 from dynafs.admin.provisioning.plan import Plan
 from dynafs.api.spec import KeySpec, Spec, SpecChange, SpecOutcome
+from dynafs.core.access import ANONYMOUS_ID, AccessKey, Action
+from dynafs.core.access.policy import NO_CONTEXT, RequestContext
 from dynafs.errors import DynafsError, Forbidden, NotFound, RequestInvalid
 
 #: A request starts no further step after this time, so that it ends before clients and proxies give up.

@@ -5,9 +5,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from dynafs.access import Action
-from dynafs.catalog import blocked_encryption, keyring
-from dynafs.files import BucketPolicy, acl_controls, cors, lifecycle, quota, tags, website
+from dynafs.core.access import Action
+from dynafs.core.files import BucketPolicy, acl_controls, cors, lifecycle, quota, tags, website
+from dynafs.objects.catalog import blocked_encryption, keyring
 
 
 class Setting(NamedTuple):

@@ -5,12 +5,12 @@ from functools import partial
 
 from msgspec import UNSET
 
-from dynafs.access import Action
 from dynafs.admin.provisioning.plan import Plan, Step
 from dynafs.api.spec import BucketSpec
+from dynafs.core.access import Action
+from dynafs.core.files import BucketPolicy
+from dynafs.core.files.versioning import Versioning, VersioningMode
 from dynafs.errors import BucketStateInvalid
-from dynafs.files import BucketPolicy
-from dynafs.files.versioning import Versioning, VersioningMode
 
 
 def exported_versioning(versioning: Versioning) -> dict[str, object]:

@@ -9,17 +9,17 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 
 from dynafs.admin.replicas.whereabouts import ChunkWhereabouts
-from dynafs.contents.references import may_be_coded
-from dynafs.coordinator.stripes.coding import run_code
+from dynafs.cluster.coordinator.stripes.coding import run_code
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.files import Version
+from dynafs.core.files.manifest import PAGE_CHUNKS
+from dynafs.core.ring.fragments import DATA_SLOTS, Place, is_fragment, slot_of
+from dynafs.core.wire.erasure import decode, encode
+from dynafs.core.wire.fragments import checked_id
+from dynafs.core.wire.messages.chunks import ReadChunk, StatChunks
+from dynafs.core.wire.messages.replies import states_of
 from dynafs.errors import ChunkMismatch, ChunkMissing, DynafsError, failure_code
-from dynafs.files import Version
-from dynafs.files.manifest import PAGE_CHUNKS
-from dynafs.membership.cluster import Cluster
-from dynafs.ring.fragments import DATA_SLOTS, Place, is_fragment, slot_of
-from dynafs.wire.erasure import decode, encode
-from dynafs.wire.fragments import checked_id
-from dynafs.wire.messages.chunks import ReadChunk, StatChunks
-from dynafs.wire.messages.replies import states_of
+from dynafs.objects.contents.references import may_be_coded
 
 #: A node that verifies chunks gets at least this much time.
 DEEP_TIMEOUT_S_MIN = 60.0

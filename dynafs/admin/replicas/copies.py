@@ -4,13 +4,13 @@ from collections.abc import Sequence
 
 from dynafs.admin.replicas.chunk_survey import ChunkSurvey, read_fragment
 from dynafs.admin.replicas.whereabouts import ChunkWhereabouts
-from dynafs.files import FileName, Version
-from dynafs.membership.cluster import Cluster
-from dynafs.ring import file_hash
-from dynafs.ring.fragments import is_fragment
-from dynafs.wire.fragments import origin_of
-from dynafs.wire.messages.records import CountHints, ReadRecord
-from dynafs.wire.records import decode_record
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.files import FileName, Version
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.fragments import is_fragment
+from dynafs.core.wire.fragments import origin_of
+from dynafs.core.wire.messages.records import CountHints, ReadRecord
+from dynafs.core.wire.records import decode_record
 
 #: The states of a piece whose node has answered.
 _REPLIES = ("present", "missing", "quarantined")

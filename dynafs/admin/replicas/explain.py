@@ -6,21 +6,21 @@ from collections.abc import Sequence
 from dynafs.admin.replicas.copies import CopyInspector
 from dynafs.admin.replicas.whereabouts import UNREADABLE, survival, weaker
 from dynafs.api.operating.placement import BadCopy, Explanation, NodeCopy, Survival
-from dynafs.catalog.buckets import Buckets
-from dynafs.contents.files import FileReader
-from dynafs.contents.references import all_chunk_ids
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.files import FileName, Record, Version
+from dynafs.core.files.history.ids import NULL_ID, check_version_id
+from dynafs.core.files.history.rows import resolve
+from dynafs.core.files.version import EMPTY
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.core.ring import file_hash, partition_of
+from dynafs.core.ring.fragments import slot_of
+from dynafs.core.wire.messages.records import CountHints, ReadRecord
+from dynafs.core.wire.records import decode_record
 from dynafs.errors import DynafsError, NotFound, ReadQuorumLost, failure_code
 from dynafs.errors.names import name_list
-from dynafs.files import FileName, Record, Version
-from dynafs.files.history.ids import NULL_ID, check_version_id
-from dynafs.files.history.rows import resolve
-from dynafs.files.version import EMPTY
-from dynafs.membership.cluster import Cluster
-from dynafs.quorum import QuorumPolicy
-from dynafs.ring import file_hash, partition_of
-from dynafs.ring.fragments import slot_of
-from dynafs.wire.messages.records import CountHints, ReadRecord
-from dynafs.wire.records import decode_record
+from dynafs.objects.catalog.buckets import Buckets
+from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.references import all_chunk_ids
 
 #: Bad chunk copies listed by name; all are counted.
 NAMED_MAX = 50

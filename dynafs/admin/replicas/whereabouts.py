@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from dynafs.api.operating.placement import Survival
-from dynafs.ring.fragments import DATA_SLOTS, Place, is_fragment, slot_of
-from dynafs.ring.ring import Ring
-from dynafs.ring.survival import pieces_survive
-from dynafs.ring.view import RingView
+from dynafs.core.ring.fragments import DATA_SLOTS, Place, is_fragment, slot_of
+from dynafs.core.ring.ring import Ring
+from dynafs.core.ring.survival import pieces_survive
+from dynafs.core.ring.view import RingView
 
 UNREADABLE = Survival(-1, -1)
 

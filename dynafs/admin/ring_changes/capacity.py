@@ -11,10 +11,10 @@ from dynafs.admin.ring_changes.data_sizes import by_file_system, partition_size
 from dynafs.admin.ring_changes.weights.estimate import below_mark_bytes, room_by_size
 from dynafs.admin.survey.node_status import NodeReport
 from dynafs.api.operating.ring import Capacity
+from dynafs.core.ring.fragments import DATA_SLOTS
+from dynafs.core.ring.transition import Step
+from dynafs.core.ring.view import RingView
 from dynafs.errors.names import in_order
-from dynafs.ring.fragments import DATA_SLOTS
-from dynafs.ring.transition import Step
-from dynafs.ring.view import RingView
 
 
 def capacity_of(view: RingView, reports: Mapping[str, NodeReport]) -> Capacity:

@@ -7,14 +7,14 @@ from dynafs.admin.ring_changes.data_sizes import by_file_system, partition_size
 from dynafs.admin.survey.node_status import NodeReport
 from dynafs.api.operating.coding import PlannedCode, Tolerance
 from dynafs.api.sizes import human_size
+from dynafs.core.ring.change import CODE_OFF
+from dynafs.core.ring.fragments import CODED_SIZE_BYTES_MIN, OVERHEAD, PARITY_SLOTS
+from dynafs.core.ring.plan import Plan
+from dynafs.core.ring.ring import Ring
+from dynafs.core.ring.survival import domains_of, losses_survived
 from dynafs.errors import ChangeRefused
 from dynafs.errors.counts import counted
 from dynafs.errors.names import name_list
-from dynafs.ring.change import CODE_OFF
-from dynafs.ring.fragments import CODED_SIZE_BYTES_MIN, OVERHEAD, PARITY_SLOTS
-from dynafs.ring.plan import Plan
-from dynafs.ring.ring import Ring
-from dynafs.ring.survival import domains_of, losses_survived
 
 
 def tolerance_of(ring: Ring, reports: Mapping[str, NodeReport], without: Collection[str] = ()) -> Tolerance:

@@ -5,8 +5,8 @@ from collections.abc import Mapping
 from dynafs.admin.ring_changes.code_plan import tolerance_of
 from dynafs.admin.survey.node_status import NodeReport
 from dynafs.api.operating.coding import CodeStatus
+from dynafs.core.ring.view import RingView
 from dynafs.errors.names import name_list
-from dynafs.ring.view import RingView
 
 
 def code_status(view: RingView, reports: Mapping[str, NodeReport]) -> CodeStatus | None:

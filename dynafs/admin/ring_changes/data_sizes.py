@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from dynafs.admin.survey.node_status import NodeReport
-from dynafs.ring.fragments import DATA_SLOTS
-from dynafs.ring.ring import Ring
+from dynafs.core.ring.fragments import DATA_SLOTS
+from dynafs.core.ring.ring import Ring
 
 
 class PartitionSize(NamedTuple):

@@ -17,15 +17,15 @@ from dynafs.admin.joining.node_trust import NodeTrust
 from dynafs.admin.ring_changes.staging import RingChanges
 from dynafs.admin.ring_changes.weights.replaced_disks import ReplacedDisks
 from dynafs.admin.survey.node_health import Directory
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.ring_consensus import RingConsensus
+from dynafs.cluster.membership.self_status import SelfStatus
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.machines import machine_in
+from dynafs.core.ring.transition import RingState, Step
 from dynafs.errors import Overloaded, RingError
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.ring_consensus import RingConsensus
-from dynafs.membership.self_status import SelfStatus
-from dynafs.observe.events import get_logger
-from dynafs.ports import Store
-from dynafs.ring.change import Change
-from dynafs.ring.machines import machine_in
-from dynafs.ring.transition import RingState, Step
+from dynafs.local.observe.events import get_logger
+from dynafs.local.ports import Store
 
 log = get_logger()
 

@@ -4,12 +4,12 @@ from dataclasses import replace
 
 from dynafs.api.operating.ring import PlannedQuorum
 from dynafs.background.rebalance.policy_survey import PolicySurvey
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.machines import FirstCopies
+from dynafs.core.ring.plan import Plan
+from dynafs.core.ring.transition import RingState
 from dynafs.errors import ChangeRefused
-from dynafs.quorum import QuorumPolicy
-from dynafs.ring.change import Change
-from dynafs.ring.machines import FirstCopies
-from dynafs.ring.plan import Plan
-from dynafs.ring.transition import RingState
 
 #: Buckets that a plan names for each quorum.
 NAMED_BUCKETS_MAX = 10

@@ -16,12 +16,12 @@ from dynafs.admin.survey.handover import Handover
 from dynafs.admin.survey.node_health import HealthSurvey, NodeHealth
 from dynafs.admin.survey.node_status import NodeReport, StatusSurvey
 from dynafs.api.operating.ring import FormerMember, LastChange
+from dynafs.cluster.membership import RingConsensus, RingRegister
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.ring.history import Past
+from dynafs.core.ring.transition import RingState
+from dynafs.core.ring.view import RingView
 from dynafs.errors.names import in_order, name_list
-from dynafs.membership import RingConsensus, RingRegister
-from dynafs.membership.cluster import Cluster
-from dynafs.ring.history import Past
-from dynafs.ring.transition import RingState
-from dynafs.ring.view import RingView
 
 #: How long a member that has restarted may take to connect to a former one.
 REACH_S = 2.0

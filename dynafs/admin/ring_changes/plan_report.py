@@ -11,13 +11,13 @@ from dynafs.admin.survey.node_status import NodeReport
 from dynafs.admin.survey.remedies import named_buckets
 from dynafs.api.operating.ring import PlannedLoss, PlannedNode, PlannedQuorum, PlannedTransfer, RingPlan
 from dynafs.background.rebalance.policy_survey import PolicySurvey
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.ring.fragments import SLOTS
+from dynafs.core.ring.node_keys import fingerprint
+from dynafs.core.ring.plan import Plan, copies_without
+from dynafs.core.ring.safety import slots_away
+from dynafs.core.ring.transition import RingState
 from dynafs.errors.names import by_name, in_order, name_list
-from dynafs.membership.cluster import Cluster
-from dynafs.ring.fragments import SLOTS
-from dynafs.ring.node_keys import fingerprint
-from dynafs.ring.plan import Plan, copies_without
-from dynafs.ring.safety import slots_away
-from dynafs.ring.transition import RingState
 
 
 def plan_report(

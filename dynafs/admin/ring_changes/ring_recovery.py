@@ -13,19 +13,19 @@ from dynafs.admin.ring_changes.ring_report import has_voting_majority
 from dynafs.admin.survey.node_status import CONNECT_PAUSE_S, NodeReport, StatusSurvey
 from dynafs.api.operating.ring_recovery import RecoveryPlan
 from dynafs.background.rebalance.policy_survey import PolicySurvey, QuorumsInUse
+from dynafs.cluster.membership import DiskHistory, RingConsensus, RingRegister
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.ring import Ring
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.node_keys import fingerprint
+from dynafs.core.ring.plan import HASH_SIZE_BYTES
+from dynafs.core.ring.recovery import recovered
+from dynafs.core.ring.safety import undecodable
+from dynafs.core.ring.transition import RingState, Step
+from dynafs.core.wire import features
+from dynafs.core.wire.ring import wire_version_min
 from dynafs.errors import ChangeRefused, NodesApart, PeerUnreachable, PlanOutdated, RingChanged
 from dynafs.errors.names import name_list
-from dynafs.membership import DiskHistory, RingConsensus, RingRegister
-from dynafs.membership.cluster import Cluster
-from dynafs.ring import Ring
-from dynafs.ring.change import Change
-from dynafs.ring.node_keys import fingerprint
-from dynafs.ring.plan import HASH_SIZE_BYTES
-from dynafs.ring.recovery import recovered
-from dynafs.ring.safety import undecodable
-from dynafs.ring.transition import RingState, Step
-from dynafs.wire import features
-from dynafs.wire.ring import wire_version_min
 
 
 class RingRecovery:

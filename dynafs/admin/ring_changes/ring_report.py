@@ -5,10 +5,10 @@ from collections.abc import Mapping
 from dynafs.admin.survey.node_health import Directory, Survey
 from dynafs.admin.survey.node_status import NodeReport
 from dynafs.api.operating.ring import MemberStatus
+from dynafs.core.ring.safety import undecodable
+from dynafs.core.ring.transition import RingState, Step
+from dynafs.core.ring.view import RingView
 from dynafs.errors.names import in_order
-from dynafs.ring.safety import undecodable
-from dynafs.ring.transition import RingState, Step
-from dynafs.ring.view import RingView
 
 
 def member_statuses(survey: Survey, trips_s: Mapping[str, float]) -> list[MemberStatus]:

@@ -11,11 +11,11 @@ from collections.abc import Mapping
 from dynafs.admin.ring_changes.data_sizes import by_file_system, partition_size
 from dynafs.admin.survey.node_status import NodeReport
 from dynafs.api.sizes import human_size
+from dynafs.cluster.replica.references import clients_bytes
+from dynafs.core.ring.plan import Plan
+from dynafs.core.wire.messages.ring import DiskSpace
 from dynafs.errors import ChangeRefused
 from dynafs.errors.names import name_list
-from dynafs.replica.references import clients_bytes
-from dynafs.ring.plan import Plan
-from dynafs.wire.messages.ring import DiskSpace
 
 #: An empty cluster has an index and a few records, too. It must be able to form on disks that other programs fill.
 NEGLIGIBLE_BYTES = 1 << 20

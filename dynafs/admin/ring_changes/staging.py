@@ -12,17 +12,17 @@ from dynafs.admin.ring_changes.code_plan import check_convertible
 from dynafs.admin.ring_changes.room import check_room, is_negligible
 from dynafs.admin.ring_changes.weights.weighing import Weigher
 from dynafs.admin.survey.node_status import NodeReport, StatusSurvey
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.ring_consensus import RingConsensus
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.holders import DOMAINS_MIN, has_few_zones
+from dynafs.core.ring.machines import relocated
+from dynafs.core.ring.plan import Plan, make_plan
+from dynafs.core.ring.transition import RingState, Step
+from dynafs.core.wire import features
+from dynafs.core.wire.ring import wire_version_min
 from dynafs.errors import ChangeRefused, NodesApart, PlanOutdated, RingError
 from dynafs.errors.names import name_list
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.ring_consensus import RingConsensus
-from dynafs.ring.change import Change
-from dynafs.ring.holders import DOMAINS_MIN, has_few_zones
-from dynafs.ring.machines import relocated
-from dynafs.ring.plan import Plan, make_plan
-from dynafs.ring.transition import RingState, Step
-from dynafs.wire import features
-from dynafs.wire.ring import wire_version_min
 
 
 class RingChanges:

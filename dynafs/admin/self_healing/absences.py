@@ -15,22 +15,22 @@ from dataclasses import replace
 
 from dynafs.admin.self_healing.rebuilds import Rebuilds
 from dynafs.admin.survey.timetable import Outages, Timetable
+from dynafs.cluster.jobs.job import Job, JobRegistry
+from dynafs.cluster.membership import DiskHistory, RingConsensus
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.reports import check_known
 from dynafs.config import HealingSettings
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.core.ring.absence import put_out, why_needed, with_healing
+from dynafs.core.ring.transition import RingState
+from dynafs.core.wire import features
+from dynafs.core.wire.messages.message import Stored
+from dynafs.core.wire.messages.ring import Absences, AskAbsences, AskStatus, ReportFailedDisk
 from dynafs.errors import DynafsError, NotSafe, PeerUnreachable
 from dynafs.errors.names import name_list
-from dynafs.jobs.job import Job, JobRegistry
-from dynafs.membership import DiskHistory, RingConsensus
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.reports import check_known
-from dynafs.observe.events import get_logger
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Clock
-from dynafs.quorum import QuorumPolicy
-from dynafs.ring.absence import put_out, why_needed, with_healing
-from dynafs.ring.transition import RingState
-from dynafs.wire import features
-from dynafs.wire.messages.message import Stored
-from dynafs.wire.messages.ring import Absences, AskAbsences, AskStatus, ReportFailedDisk
+from dynafs.local.observe.events import get_logger
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer, Clock
 
 log = get_logger()
 

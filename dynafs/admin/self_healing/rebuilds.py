@@ -8,18 +8,18 @@ from dynafs.admin.maintenance.draining import Maintenance
 from dynafs.admin.maintenance.job_limits import pass_on_limits
 from dynafs.admin.ring_changes.room import is_negligible, shortages
 from dynafs.admin.survey.node_status import StatusSurvey
+from dynafs.cluster.membership import RingConsensus
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.timing.ages import Ages
 from dynafs.config import HealingSettings
+from dynafs.core.ring.absence import can_vacate, healing_to, is_healing_change, is_overtaken, plan_vacating
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.plan import Plan
+from dynafs.core.ring.transition import RingState, Step
 from dynafs.errors import DynafsError, NotSafe
 from dynafs.errors.names import name_list
-from dynafs.membership import RingConsensus
-from dynafs.membership.cluster import Cluster
-from dynafs.observe.events import get_logger
-from dynafs.ports import Clock
-from dynafs.ring.absence import can_vacate, healing_to, is_healing_change, is_overtaken, plan_vacating
-from dynafs.ring.change import Change
-from dynafs.ring.plan import Plan
-from dynafs.ring.transition import RingState, Step
-from dynafs.timing.ages import Ages
+from dynafs.local.observe.events import get_logger
+from dynafs.local.ports import Clock
 
 log = get_logger()
 

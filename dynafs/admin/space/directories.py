@@ -9,10 +9,10 @@ from pathlib import Path
 
 import msgspec
 
-from dynafs.auditing.logs import SUFFIXES
 from dynafs.config.path_checks import exists, is_file
-from dynafs.observe.failures import sendable
-from dynafs.storage import directory
+from dynafs.local.observe.failures import sendable
+from dynafs.local.storage import directory
+from dynafs.objects.auditing.logs import SUFFIXES
 
 #: Unit of `st_blocks`.
 BLOCK_SIZE_BYTES = 512

@@ -10,19 +10,19 @@ import msgspec
 
 from dynafs.admin.space.directories import Directories, Measured
 from dynafs.background.compaction.segment_usage import PAGE_CHUNKS
+from dynafs.cluster.jobs.tasks import SharedTasks
+from dynafs.cluster.membership.reports import report_answer
+from dynafs.cluster.replica.hints import HINT_SIZE_BYTES, HintBook
+from dynafs.core.files.counters import PARTS_PREFIX, PROMOTED_PREFIX
+from dynafs.core.files.name import ROWS_PREFIX, SYSTEM_BUCKETS
+from dynafs.core.wire.messages.operations import ReadSpace, Report
 from dynafs.errors import DynafsError
-from dynafs.files.counters import PARTS_PREFIX, PROMOTED_PREFIX
-from dynafs.files.name import ROWS_PREFIX, SYSTEM_BUCKETS
-from dynafs.jobs.tasks import SharedTasks
-from dynafs.membership.reports import report_answer
-from dynafs.observe import metrics
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Clock, Store
-from dynafs.ports.rows import ChunkSizes
-from dynafs.replica.hints import HINT_SIZE_BYTES, HintBook
-from dynafs.storage.index.bucket_counts import ALL_SLICES, small_bytes, sum_counters
-from dynafs.storage.os_errors import translate
-from dynafs.wire.messages.operations import ReadSpace, Report
+from dynafs.local.observe import metrics
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer, Clock, Store
+from dynafs.local.ports.rows import ChunkSizes
+from dynafs.local.storage.index.bucket_counts import ALL_SLICES, small_bytes, sum_counters
+from dynafs.local.storage.os_errors import translate
 
 #: How long a scrape waits for the disk, which may hang, and how long chunks are counted after a start.
 SCRAPE_WAIT_S = COUNT_S = 1.0

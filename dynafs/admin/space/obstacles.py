@@ -1,8 +1,8 @@
 """Why deleted data is not being freed, in the words of the node that is the cause."""
 
-from dynafs.jobs.expiring import run_command
-from dynafs.jobs.job import JobRegistry
-from dynafs.membership.cluster import Cluster
+from dynafs.cluster.jobs.expiring import run_command
+from dynafs.cluster.jobs.job import JobRegistry
+from dynafs.cluster.membership.cluster import Cluster
 
 
 def stop_of(cluster: Cluster, *, has_lost_writes: bool, is_complete: bool) -> str:

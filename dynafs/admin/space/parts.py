@@ -6,9 +6,9 @@ from collections.abc import Iterable, Mapping
 from dynafs.admin.space.directories import Device
 from dynafs.admin.space.meter import NodeSpace, Waiting, kinds_of
 from dynafs.api.operating.space import BucketSpace, DeletedData, FileSystemSpace, SpacePart
+from dynafs.core.ring.fragments import DATA_SLOTS
+from dynafs.core.ring.ring import Ring
 from dynafs.errors.names import by_name, in_order
-from dynafs.ring.fragments import DATA_SLOTS
-from dynafs.ring.ring import Ring
 
 #: In the order in which they are shown.
 TITLES = {

@@ -9,16 +9,16 @@ from dynafs.admin.space.meter import NodeSpace, Waiting
 from dynafs.admin.space.parts import TITLES, bucket_spaces, deleted_data, file_systems, part_sizes, stray_share
 from dynafs.api.operating.space import BucketSpace, Space, SpacePart
 from dynafs.api.sizes import human_size
-from dynafs.catalog.bucket_settings import BucketSettings
-from dynafs.catalog.upload_usage import UploadUsage
-from dynafs.catalog.usage import UsageReader
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.reports import ask_reports
+from dynafs.core.files.lifecycle import FileFilter, Lifecycle
+from dynafs.core.wire.messages.operations import ReadSpace
 from dynafs.errors import DynafsError, PeerOutdated
 from dynafs.errors.names import in_order, name_list
-from dynafs.files.lifecycle import FileFilter, Lifecycle
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.reports import ask_reports
-from dynafs.ports import Clock
-from dynafs.wire.messages.operations import ReadSpace
+from dynafs.local.ports import Clock
+from dynafs.objects.catalog.bucket_settings import BucketSettings
+from dynafs.objects.catalog.upload_usage import UploadUsage
+from dynafs.objects.catalog.usage import UsageReader
 
 #: How long the status waits for what it can do without.
 STATUS_WAIT_S = 3.0

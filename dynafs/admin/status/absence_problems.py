@@ -10,9 +10,9 @@ from dynafs.admin.survey.node_health import NodeHealth, Survey
 from dynafs.admin.survey.remedies import NAMED_BUCKETS_MAX, named_buckets
 from dynafs.admin.survey.timetable import utc_minute
 from dynafs.api.operating.status import Problem
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.core.ring.absence import can_vacate, is_healing_change, why_needed
 from dynafs.errors.names import in_order, name_list
-from dynafs.quorum import QuorumPolicy
-from dynafs.ring.absence import can_vacate, is_healing_change, why_needed
 
 TURN_ON = "run `dynafs ring healing on`"
 #: Wire version 7 has no `NodeHealth.blocked_rebuild`. These are the words of that release, whatever this one says.

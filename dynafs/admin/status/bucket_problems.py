@@ -9,14 +9,14 @@ from dynafs.admin.survey.node_health import Survey
 from dynafs.admin.survey.remedies import WAIT_FOR_RING, give_up, named_buckets, recover_without
 from dynafs.api.operating.status import Problem
 from dynafs.background.rebalance.policy_survey import PolicySurvey
-from dynafs.causality.stamp import hybrid_time
-from dynafs.coordinator.lesser_quorums import older_members
+from dynafs.cluster.coordinator.lesser_quorums import older_members
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.core.ring.transition import Step
+from dynafs.core.ring.view import RingView
 from dynafs.errors import PolicyRefused, QuorumError
 from dynafs.errors.names import name_list
-from dynafs.membership.cluster import Cluster
-from dynafs.quorum import QuorumPolicy
-from dynafs.ring.transition import Step
-from dynafs.ring.view import RingView
 
 
 class Failing(NamedTuple):

@@ -19,10 +19,10 @@ from dynafs.admin.joining.newcomers import Newcomers
 from dynafs.admin.status.background import LONG_JOBS
 from dynafs.admin.survey.node_health import HealthSurvey
 from dynafs.admin.survey.node_reports import NodeJobs
-from dynafs.catalog.usage import UsageReader
 from dynafs.errors import DynafsError, Overloaded, failure_code
-from dynafs.observe.activity import ActivityLog
-from dynafs.observe.supervision import supervised
+from dynafs.local.observe.activity import ActivityLog
+from dynafs.local.observe.supervision import supervised
+from dynafs.objects.catalog.usage import UsageReader
 
 Subject = Literal["cluster", "activity", "jobs", "files"]
 

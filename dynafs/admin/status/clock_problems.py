@@ -7,8 +7,8 @@ from dynafs.admin.maintenance.date_confirmation import utc_date
 from dynafs.admin.survey.node_health import Survey
 from dynafs.api.operating.status import Problem
 from dynafs.api.times import iso_time
+from dynafs.cluster.membership.clock_jumps import DOUBT_MS_MAX, HOUR_MS
 from dynafs.errors.names import name_list
-from dynafs.membership.clock_jumps import DOUBT_MS_MAX, HOUR_MS
 
 
 def clock_problems(survey: Survey) -> Iterator[Problem]:

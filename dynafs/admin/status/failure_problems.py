@@ -7,7 +7,7 @@ from dynafs.admin.survey.node_health import Survey
 from dynafs.api.operating.status import Problem
 from dynafs.errors.counts import counted
 from dynafs.errors.names import name_list
-from dynafs.observe.failures import NODE, Failing
+from dynafs.local.observe.failures import NODE, Failing
 
 
 def failure_problems(survey: Survey, known: Sequence[Problem]) -> list[Problem]:

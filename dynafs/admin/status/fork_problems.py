@@ -4,11 +4,11 @@ from collections.abc import Sequence
 
 from dynafs.admin.survey.remedies import give_up
 from dynafs.api.operating.status import Problem
+from dynafs.cluster.membership.forks import Forks
+from dynafs.core.ring.descent import Relation, relation
+from dynafs.core.ring.history import differences
+from dynafs.core.ring.transition import RingState
 from dynafs.errors.names import name_list
-from dynafs.membership.forks import Forks
-from dynafs.ring.descent import Relation, relation
-from dynafs.ring.history import differences
-from dynafs.ring.transition import RingState
 
 
 def split_problem(mine: RingState, forks: Forks) -> Problem | None:

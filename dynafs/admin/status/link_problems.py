@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator
 from dynafs.admin.survey.node_health import Survey
 from dynafs.api.operating.status import Problem
 from dynafs.errors.names import in_order, name_list
-from dynafs.peers.duplicates import IS_COPY, MUST_RESTART
+from dynafs.local.peers.duplicates import IS_COPY, MUST_RESTART
 
 NAMED_ADDRESSES_MAX = 3
 

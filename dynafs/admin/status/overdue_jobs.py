@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from dynafs.admin.survey.node_health import Survey
 from dynafs.api.operating.jobs import JobStatus
 from dynafs.api.operating.status import Problem
+from dynafs.cluster.jobs.expiring import EXPIRING_JOBS, run_command
 from dynafs.config.sections import DAY_S
 from dynafs.errors.counts import counted
-from dynafs.jobs.expiring import EXPIRING_JOBS, run_command
 
 
 def overdue_problems(survey: Survey) -> Iterator[Problem]:

@@ -6,10 +6,10 @@ across restarts, until the operator deletes a file, or the real disk is back (`m
 
 from dynafs.admin.survey.node_health import Survey
 from dynafs.api.operating.status import Problem
-from dynafs.membership.lost_writes import LostWrites
-from dynafs.observe.failures import sendable
-from dynafs.storage.directory import LOSS_FILE
-from dynafs.storage.remains import Remains
+from dynafs.cluster.membership.lost_writes import LostWrites
+from dynafs.local.observe.failures import sendable
+from dynafs.local.storage.directory import LOSS_FILE
+from dynafs.local.storage.remains import Remains
 
 
 class PastLosses:

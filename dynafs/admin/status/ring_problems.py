@@ -4,7 +4,6 @@ import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from statistics import median_low
 
-from dynafs.access.provider import PROVIDER_PREFIX
 from dynafs.admin.ring_changes.ring_report import has_voting_majority, unreadable_partitions
 from dynafs.admin.status.bucket_problems import bucket_problems, removal_of, way_out
 from dynafs.admin.status.link_problems import dialled
@@ -14,14 +13,15 @@ from dynafs.admin.survey.node_status import NodeReport
 from dynafs.admin.survey.remedies import IF_MOVED
 from dynafs.admin.survey.rollback_report import remount_or_replace
 from dynafs.api.operating.status import Level, Problem
+from dynafs.cluster.membership.ring_register import KeyRefusal
+from dynafs.cluster.replica.gains import stops_at_soft_mark
 from dynafs.config import PeerSettings, split_address
+from dynafs.core.access.provider import PROVIDER_PREFIX
+from dynafs.core.ring.ring import disk_count
+from dynafs.core.ring.view import RingView
 from dynafs.errors import PeerUnreachable
 from dynafs.errors.counts import counted
 from dynafs.errors.names import by_name, in_order, name_list
-from dynafs.membership.ring_register import KeyRefusal
-from dynafs.replica.gains import stops_at_soft_mark
-from dynafs.ring.ring import disk_count
-from dynafs.ring.view import RingView
 
 #: Access keys that a problem names; `dynafs key list` has all.
 NAMED_KEYS_MAX = 10

@@ -28,13 +28,13 @@ from dynafs.admin.survey.remedies import REVIEW_STAGED, WAIT_FOR_RING, named_buc
 from dynafs.api.operating.coding import Tolerance
 from dynafs.api.operating.jobs import Census
 from dynafs.api.operating.status import ClusterStatus, Disk, LatestCensus, Problem
-from dynafs.causality.stamp import Stamp, hybrid_time
+from dynafs.cluster.jobs.expiring import EXPIRING_JOBS, run_command
+from dynafs.cluster.jobs.job import work_of
+from dynafs.cluster.membership.gossip import NodeInfo
+from dynafs.core.causality.stamp import Stamp, hybrid_time
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.core.ring.ring import Member, disk_count
 from dynafs.errors.names import by_name, in_order, name_list, name_order
-from dynafs.jobs.expiring import EXPIRING_JOBS, run_command
-from dynafs.jobs.job import work_of
-from dynafs.membership.gossip import NodeInfo
-from dynafs.quorum import QuorumPolicy
-from dynafs.ring.ring import Member, disk_count
 
 RANKS = {"unavailable": 0, "degraded": 1, "warning": 2}
 SUMMARIES = {

@@ -2,10 +2,10 @@
 
 from dynafs.admin.survey.remedies import RESTORE_LOST
 from dynafs.api.operating.status import Problem
+from dynafs.core.wire.messages.ring import DiskStatus
 from dynafs.errors import StoreError
-from dynafs.observe.failures import sendable
-from dynafs.ports import Store
-from dynafs.wire.messages.ring import DiskStatus
+from dynafs.local.observe.failures import sendable
+from dynafs.local.ports import Store
 
 #: Quarantined chunks are counted up to this number.
 QUARANTINED_MAX = 1000

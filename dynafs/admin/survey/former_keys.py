@@ -10,10 +10,10 @@ from typing import Self
 
 import msgspec
 
-from dynafs.access import AccessKey
 from dynafs.api.operating.status import Problem
-from dynafs.catalog.access_keys import AccessKeys
+from dynafs.core.access import AccessKey
 from dynafs.errors import NotFound
+from dynafs.objects.catalog.access_keys import AccessKeys
 
 
 class FormerKey(msgspec.Struct, frozen=True):

@@ -12,10 +12,10 @@ import msgspec
 
 from dynafs.admin.survey.own_place import OwnPlace
 from dynafs.background.repair.upload_lookup import UploadLookup
-from dynafs.jobs.job import Job, JobRegistry
-from dynafs.membership import DiskHistory, RingRegister
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Clock, Store
+from dynafs.cluster.jobs.job import Job, JobRegistry
+from dynafs.cluster.membership import DiskHistory, RingRegister
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.local.ports import Clock, Store
 
 #: The jobs that find and deliver what other nodes own.
 JOBS = ("walk", "collection", "handoff")

@@ -3,13 +3,13 @@
 from dynafs import __version__
 from dynafs.admin.survey.disk_status import disk_status
 from dynafs.admin.survey.rollback_report import disk_problem
-from dynafs.jobs.job import JobRegistry
-from dynafs.membership import DiskHistory
-from dynafs.membership.cluster import Cluster
-from dynafs.observe import metrics
-from dynafs.ports import Clock, Store
-from dynafs.ring.safety import slots_away
-from dynafs.wire.handshake import WIRE_VERSION
+from dynafs.cluster.jobs.job import JobRegistry
+from dynafs.cluster.membership import DiskHistory
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.ring.safety import slots_away
+from dynafs.core.wire.handshake import WIRE_VERSION
+from dynafs.local.observe import metrics
+from dynafs.local.ports import Clock, Store
 
 WATERMARKS = ("", "soft", "hard", "reserve")
 

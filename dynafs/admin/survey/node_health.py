@@ -22,18 +22,18 @@ from dynafs.api.operating.jobs import Census, JobStatus
 from dynafs.api.operating.status import Problem
 from dynafs.background.rebalance.policy_survey import QuorumsInUse
 from dynafs.background.scrub.future_files import FutureCount
+from dynafs.cluster.jobs.job import JobRegistry
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.reports import ask_report, report_answer
+from dynafs.cluster.timing.slowdowns import PeerSpeed
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.messages.operations import ReadHealth, Report
 from dynafs.errors import DynafsError, PeerOutdated, PeerUnreachable, failure_code
 from dynafs.errors.names import in_order
-from dynafs.jobs.job import JobRegistry
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.reports import ask_report, report_answer
-from dynafs.observe.failures import Failing, Failures, sendable
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Clock, Store
-from dynafs.quorum import QuorumPolicy
-from dynafs.ring.view import RingView
-from dynafs.timing.slowdowns import PeerSpeed
-from dynafs.wire.messages.operations import ReadHealth, Report
+from dynafs.local.observe.failures import Failing, Failures, sendable
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer, Clock, Store
 
 #: Time without progress after which a repair has stalled, in multiples of `timeouts.request_s`.
 STALL_TIMEOUTS = 5

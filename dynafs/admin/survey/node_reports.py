@@ -8,17 +8,17 @@ from dynafs.api.operating.activity import Activity, NodeActivity
 from dynafs.api.operating.audit import AuditEntries, AuditEntry
 from dynafs.api.operating.jobs import Jobs, JobStatus
 from dynafs.background.expiry.pauses import Pauses
+from dynafs.cluster.jobs.expiring import EXPIRING_JOBS
+from dynafs.cluster.jobs.job import Job, JobRegistry
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.reports import ask_report, ask_reports, check_known, report_answer
+from dynafs.core.ring.names import BYTES_PER_S_MAX
+from dynafs.core.wire.messages.operations import ControlJob, ReadActivity, ReadAudit, ReadJobs, ReadKeyUses, Report
 from dynafs.errors import NotFound, RequestInvalid
-from dynafs.jobs.expiring import EXPIRING_JOBS
-from dynafs.jobs.job import Job, JobRegistry
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.reports import ask_report, ask_reports, check_known, report_answer
-from dynafs.observe.activity import INTERVAL_S, ActivityLog
-from dynafs.observe.recent_entries import ENTRIES_MAX, RecentEntries
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Clock
-from dynafs.ring.names import BYTES_PER_S_MAX
-from dynafs.wire.messages.operations import ControlJob, ReadActivity, ReadAudit, ReadJobs, ReadKeyUses, Report
+from dynafs.local.observe.activity import INTERVAL_S, ActivityLog
+from dynafs.local.observe.recent_entries import ENTRIES_MAX, RecentEntries
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer, Clock
 
 #: Keys whose last use a node keeps.
 USED_KEYS_MAX = 10_000

@@ -12,16 +12,12 @@ from dynafs.admin.survey.rollback_report import disk_problem
 from dynafs.api.operating.jobs import RunningTransfer
 from dynafs.background.compaction.segment_usage import PAGE_CHUNKS
 from dynafs.background.repair.strays import FREEING_BYTES_MIN
-from dynafs.errors import DynafsError, NewcomerHoldsRecords, NodesApart, PeerTimeout, StoreFailed, failure_code
-from dynafs.errors.names import name_list
-from dynafs.membership import DiskHistory, RingRegister, SelfStatus
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.stragglers import wait_for_enough
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Clock, Store
-from dynafs.ring.machines import Location
-from dynafs.wire.erasure import backend_problem
-from dynafs.wire.messages.ring import (
+from dynafs.cluster.membership import DiskHistory, RingRegister, SelfStatus
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.stragglers import wait_for_enough
+from dynafs.core.ring.machines import Location
+from dynafs.core.wire.erasure import backend_problem
+from dynafs.core.wire.messages.ring import (
     AskStatus,
     ChunkForms,
     CodingStatus,
@@ -30,7 +26,11 @@ from dynafs.wire.messages.ring import (
     OldCopies,
     TransferStatus,
 )
-from dynafs.wire.ring import encode_ring_state
+from dynafs.core.wire.ring import encode_ring_state
+from dynafs.errors import DynafsError, NewcomerHoldsRecords, NodesApart, PeerTimeout, StoreFailed, failure_code
+from dynafs.errors.names import name_list
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer, Clock, Store
 
 #: Most nodes in one request, and how long newcomers and members may take to reach each other.
 NODES_MAX = 10_000

@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from dynafs.config import Settings
 from dynafs.config.defaults import own_address
-from dynafs.storage.index_home import index_home_of
-from dynafs.storage.nesting import why_not_erasable
+from dynafs.local.storage.index_home import index_home_of
+from dynafs.local.storage.nesting import why_not_erasable
 
 
 class Place(NamedTuple):

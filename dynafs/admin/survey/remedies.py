@@ -3,8 +3,8 @@
 from collections.abc import Collection, Sequence
 
 from dynafs.background.rebalance.policy_survey import QuorumsInUse
-from dynafs.ring.absence import can_vacate
-from dynafs.ring.transition import RingState
+from dynafs.core.ring.absence import can_vacate
+from dynafs.core.ring.transition import RingState
 
 #: Buckets that a problem or a refusal names.
 NAMED_BUCKETS_MAX = 10

@@ -1,9 +1,9 @@
 """What `ring check` says about a disk that has gone back in time or away."""
 
+from dynafs.cluster.membership import DiskHistory
+from dynafs.cluster.membership.cluster import Cluster
 from dynafs.errors.names import name_list
-from dynafs.membership import DiskHistory
-from dynafs.membership.cluster import Cluster
-from dynafs.storage.directory import POSITION_FILE
+from dynafs.local.storage.directory import POSITION_FILE
 
 
 def remount_or_replace(node: str) -> str:

@@ -10,9 +10,9 @@ from typing import NamedTuple
 import msgspec
 
 from dynafs.api.times import iso_time
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Clock
-from dynafs.ring.view import RingView
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.ring.view import RingView
+from dynafs.local.ports import Clock
 
 
 class Outage(NamedTuple):

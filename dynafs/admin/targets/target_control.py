@@ -2,12 +2,12 @@
 
 from collections.abc import Callable
 
-from dynafs.access.targets import target_arn
 from dynafs.api.notifications import TargetStatus
-from dynafs.catalog.notifications import BucketNotifications
+from dynafs.core.access.targets import target_arn
 from dynafs.errors import NotFound, RequestInvalid
-from dynafs.events.pages import Backlog
-from dynafs.events.queues import Queues
+from dynafs.objects.catalog.notifications import BucketNotifications
+from dynafs.objects.events.pages import Backlog
+from dynafs.objects.events.queues import Queues
 
 BUCKETS_NAMED_MAX = 5
 

@@ -7,9 +7,9 @@ import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 
-from dynafs.catalog.targets import Targets
 from dynafs.errors import DynafsError
-from dynafs.observe.supervision import cancel_and_wait, supervised
+from dynafs.local.observe.supervision import cancel_and_wait, supervised
+from dynafs.objects.catalog.targets import Targets
 
 RETRY_S = 1.0
 

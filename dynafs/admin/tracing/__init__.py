@@ -3,7 +3,7 @@
 Problem: a request is known only to the node that serves it, and there may be more of them than a link or a reader can
 take.
 
-Rule: a trace is a listener (`dynafs.listening`). Its node polls all members at a limited rate (`traces`). Each member
+Rule: a trace is a listener (`objects.listening`). Its node polls all members at a limited rate (`traces`). Each member
 taps its requests only while it is polled, filters them (`filters`), and keeps the latest ones or just counts them
 (`collectors`, `tally`). Nothing is sent twice: each reply says how many requests have matched so far, so the trace
 knows how many it has missed, whatever the cause (`trace`).

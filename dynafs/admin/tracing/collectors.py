@@ -8,11 +8,11 @@ from dynafs.admin.tracing.pages import TracePage, reply_with
 from dynafs.admin.tracing.tally import TrafficTally
 from dynafs.api.operating.trace import TracedRequest
 from dynafs.api.operating.trace_updates import TraceQuery
-from dynafs.listening.leases import Leases
-from dynafs.observe.request_tap import RequestTap
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Clock
-from dynafs.wire.messages.listening import PolledTraces, PollTraces
+from dynafs.core.wire.messages.listening import PolledTraces, PollTraces
+from dynafs.local.observe.request_tap import RequestTap
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer, Clock
+from dynafs.objects.listening.leases import Leases
 
 _ID_SIZE_BYTES = 8
 _decoder = msgspec.msgpack.Decoder(dict[str, TraceQuery])

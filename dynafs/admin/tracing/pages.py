@@ -3,9 +3,9 @@
 import msgspec
 
 from dynafs.admin.tracing.tally import TrafficTally
-from dynafs.ports import Answer
-from dynafs.wire.compression import compress, decompress
-from dynafs.wire.messages.listening import PolledTraces
+from dynafs.core.wire.compression import compress, decompress
+from dynafs.core.wire.messages.listening import PolledTraces
+from dynafs.local.ports import Answer
 
 
 class TracePage(msgspec.Struct, frozen=True, array_like=True):

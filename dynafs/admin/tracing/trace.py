@@ -10,8 +10,8 @@ from dynafs.admin.tracing.pages import TracePage
 from dynafs.admin.tracing.tally import TrafficTally
 from dynafs.api.operating.trace import TracedRequest
 from dynafs.api.operating.trace_updates import FOLLOWED, LEFT, RESUMED, Top, TraceQuery, TraceUpdate
-from dynafs.listening.rounds import SILENT_S
-from dynafs.listening.subscription import Subscription
+from dynafs.objects.listening.rounds import SILENT_S
+from dynafs.objects.listening.subscription import Subscription
 
 UPDATE_SIZE_BYTES = 32 << 10
 TOP_S = 1.0

@@ -10,15 +10,15 @@ from dynafs.admin.tracing.filters import RequestFilter
 from dynafs.admin.tracing.pages import pages_in
 from dynafs.admin.tracing.trace import RequestTrace
 from dynafs.api.operating.trace_updates import DOWN, OUTSIDE, TOO_OLD, TraceQuery
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.ring.names import excerpt
+from dynafs.core.wire.messages.listening import PolledTraces, PollTraces
 from dynafs.errors import Overloaded, RequestInvalid
 from dynafs.errors.names import name_list
-from dynafs.listening.leases import LEASE_S
-from dynafs.listening.rounds import POLL_S, PollRounds
-from dynafs.listening.subscription import STOPPING
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Answer, Clock
-from dynafs.ring.names import excerpt
-from dynafs.wire.messages.listening import PolledTraces, PollTraces
+from dynafs.local.ports import Answer, Clock
+from dynafs.objects.listening.leases import LEASE_S
+from dynafs.objects.listening.rounds import POLL_S, PollRounds
+from dynafs.objects.listening.subscription import STOPPING
 
 TRACES_MAX = 8
 #: Of all compressed replies together: a tenth of a link of 20 Mbit/s.

@@ -36,15 +36,15 @@ from dynafs.background.anti_entropy.tree_comparison import TreeReader
 from dynafs.background.anti_entropy.tree_descent import Ranges
 from dynafs.background.repair.rescue import RescueGuard
 from dynafs.background.repair.transfer import Merge, Transfers
+from dynafs.cluster.jobs.job import UNLIMITED, Job, JobRegistry
+from dynafs.cluster.membership import DiskHistory
+from dynafs.cluster.membership.cluster import Cluster
 from dynafs.config import HealingSettings
+from dynafs.core.ring.transition import Step
+from dynafs.core.wire.messages.trees import TREE_KINDS
 from dynafs.errors import RemoteProtocolError, RequestInvalid
-from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
-from dynafs.membership import DiskHistory
-from dynafs.membership.cluster import Cluster
-from dynafs.observe.failures import LASTING, NODE, count_failure, end_failures
-from dynafs.ports import Clock, Store
-from dynafs.ring.transition import Step
-from dynafs.wire.messages.trees import TREE_KINDS
+from dynafs.local.observe.failures import LASTING, NODE, count_failure, end_failures
+from dynafs.local.ports import Clock, Store
 
 #: A node that refills is asked again within this many times `anti_entropy_after_return_s`.
 REFILL_DELAYS = 5

@@ -20,19 +20,19 @@ from dynafs.background.anti_entropy.tree_descent import Ranges
 from dynafs.background.repair.cold_rows import load_rows
 from dynafs.background.repair.transfer import Merge, MissingCopy, Transfers, pull_record
 from dynafs.background.repair.upload_lookup import Upload, UploadLookup
-from dynafs.coordinator.copies import send_copy
-from dynafs.coordinator.stripes.presence import converted_among
+from dynafs.cluster.coordinator.copies import send_copy
+from dynafs.cluster.coordinator.stripes.presence import converted_among
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.jobs.window import Move
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.ring import BRANCH_LEAVES, file_hash
+from dynafs.core.ring.fragments import is_codable
+from dynafs.core.wire.messages.records import StoreRecord
+from dynafs.core.wire.messages.references import ConfirmReferences
+from dynafs.core.wire.records import record_digest
 from dynafs.errors import DynafsError
-from dynafs.jobs.job import Job
-from dynafs.jobs.window import Move
-from dynafs.membership.cluster import Cluster
-from dynafs.observe import metrics
-from dynafs.ports import Reference, Store
-from dynafs.ring import BRANCH_LEAVES, file_hash
-from dynafs.ring.fragments import is_codable
-from dynafs.wire.messages.records import StoreRecord
-from dynafs.wire.messages.references import ConfirmReferences
-from dynafs.wire.records import record_digest
+from dynafs.local.observe import metrics
+from dynafs.local.ports import Reference, Store
 
 #: References of one chunk that are sent at the same time.
 PAGE_REFERENCES = 64

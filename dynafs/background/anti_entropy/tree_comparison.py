@@ -15,15 +15,15 @@ from functools import partial
 import msgspec
 
 from dynafs.background.anti_entropy.tree_descent import Descent, PeersAt, Ranges
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.cluster.jobs.window import BATCHES_MAX, Window
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.ring import LEAF_COUNT, file_hash, leaf_of, leaves_per_partition
+from dynafs.core.wire.messages.bulk import ROWS_MAX, reply_rows
+from dynafs.core.wire.messages.trees import LEAVES_MAX, CompareTrees, Differing, ReadLeaves
 from dynafs.errors import DynafsError
-from dynafs.jobs.job import Job
-from dynafs.jobs.tasks import gather_bounded
-from dynafs.jobs.window import BATCHES_MAX, Window
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Store
-from dynafs.ring import LEAF_COUNT, file_hash, leaf_of, leaves_per_partition
-from dynafs.wire.messages.bulk import ROWS_MAX, reply_rows
-from dynafs.wire.messages.trees import LEAVES_MAX, CompareTrees, Differing, ReadLeaves
+from dynafs.local.ports import Store
 
 #: Ranges of leaves per comparison. Fewer while clients are slow.
 PAGE_RANGES = ROWS_MAX

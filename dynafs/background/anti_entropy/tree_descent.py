@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import islice, pairwise
 
-from dynafs.ring import BRANCH_LEAVES
+from dynafs.core.ring import BRANCH_LEAVES
 
 #: Leaves per range at each level below the partitions. In a sparse tree, the middle level saves two thirds of the sums.
 FINER_SPANS = BRANCH_LEAVES, BRANCH_LEAVES // 8, 1

@@ -7,12 +7,12 @@ job saves its position, whose first byte names the phase, so that it can resume 
 from collections.abc import Sequence
 
 from dynafs.background.repair.cold_rows import LOAD_ROWS, load_rows
-from dynafs.jobs.job import Job, JobRegistry
-from dynafs.observe.events import get_logger
-from dynafs.ports import Store
-from dynafs.ring import BRANCH_LEAVES, LEAF_COUNT
-from dynafs.wire.messages.trees import TREE_KINDS
-from dynafs.wire.records import record_digest
+from dynafs.cluster.jobs.job import Job, JobRegistry
+from dynafs.core.ring import BRANCH_LEAVES, LEAF_COUNT
+from dynafs.core.wire.messages.trees import TREE_KINDS
+from dynafs.core.wire.records import record_digest
+from dynafs.local.observe.events import get_logger
+from dynafs.local.ports import Store
 
 log = get_logger()
 

@@ -14,16 +14,16 @@ from collections.abc import Generator
 from concurrent.futures import ThreadPoolExecutor
 
 from dynafs.background.repair.job_runs import POLL_S, check_not_paused, run_to_end
+from dynafs.cluster.jobs.job import Job, JobRegistry
+from dynafs.cluster.membership import RingRegister
+from dynafs.core.ring.transition import RingState
 from dynafs.errors import StoreError, StoreFull
-from dynafs.jobs.job import Job, JobRegistry
-from dynafs.membership import RingRegister
-from dynafs.observe import metrics
-from dynafs.observe.events import get_logger
-from dynafs.observe.failures import LASTING, NODE, count_failure, end_failures
-from dynafs.ports import Clock, Store
-from dynafs.ports.progress import Position
-from dynafs.ring.transition import RingState
-from dynafs.storage.checkpoints import CheckpointWriter
+from dynafs.local.observe import metrics
+from dynafs.local.observe.events import get_logger
+from dynafs.local.observe.failures import LASTING, NODE, count_failure, end_failures
+from dynafs.local.ports import Clock, Store
+from dynafs.local.ports.progress import Position
+from dynafs.local.storage.checkpoints import CheckpointWriter
 
 log = get_logger()
 

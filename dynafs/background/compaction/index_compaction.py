@@ -12,9 +12,9 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Protocol
 
+from dynafs.cluster.jobs.job import Job
 from dynafs.errors import StoreFull
-from dynafs.jobs.job import Job
-from dynafs.ports import Store
+from dynafs.local.ports import Store
 
 #: Slices of the index that are compacted at once while there is room. Each step also rewrites the newest tables.
 STEP_SLICES_MAX = 8

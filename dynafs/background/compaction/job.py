@@ -37,10 +37,10 @@ from dynafs.background.compaction.index_compaction import IndexCompactor
 from dynafs.background.compaction.segment_rewriter import SegmentRewriter, may_compress
 from dynafs.background.compaction.segment_usage import segment_usage
 from dynafs.background.repair.job_runs import run_to_end
+from dynafs.cluster.jobs.job import Job, JobRegistry
 from dynafs.errors import DynafsError, StoreError
-from dynafs.jobs.job import Job, JobRegistry
-from dynafs.observe import metrics
-from dynafs.ports import SegmentUsage, Store
+from dynafs.local.observe import metrics
+from dynafs.local.ports import SegmentUsage, Store
 
 T = TypeVar("T")
 

@@ -13,10 +13,10 @@ Tested by power cuts at every operation (tests/storage/test_crash_points.py) and
 from collections.abc import Awaitable, Callable
 
 from dynafs.background.compaction.segment_usage import count_chunks
-from dynafs.jobs.job import Job
-from dynafs.observe.events import get_logger
-from dynafs.ports import LiveChunks, SegmentUsage, Store, StoredChunk
-from dynafs.wire.segments import ENTRY_HEADER_SIZE_BYTES
+from dynafs.cluster.jobs.job import Job
+from dynafs.core.wire.segments import ENTRY_HEADER_SIZE_BYTES
+from dynafs.local.observe.events import get_logger
+from dynafs.local.ports import LiveChunks, SegmentUsage, Store, StoredChunk
 
 log = get_logger()
 

@@ -1,7 +1,7 @@
 """What the segments of a node hold, as a step of a job."""
 
-from dynafs.jobs.job import Job
-from dynafs.ports import SegmentUsage, Store
+from dynafs.cluster.jobs.job import Job
+from dynafs.local.ports import SegmentUsage, Store
 
 #: Chunks counted at once. Writes of chunks wait for that long.
 PAGE_CHUNKS = 256

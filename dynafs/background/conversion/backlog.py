@@ -17,11 +17,11 @@ from itertools import groupby
 import msgspec
 
 from dynafs.background.repair.disk_order import DiskOrder
+from dynafs.cluster.jobs.job import Job
+from dynafs.core.ring.fragments import is_codable, is_fragment, is_smaller_whole
+from dynafs.core.ring.view import RingView
 from dynafs.errors import StoreFull
-from dynafs.jobs.job import Job
-from dynafs.ports import Store, StoredChunk
-from dynafs.ring.fragments import is_codable, is_fragment, is_smaller_whole
-from dynafs.ring.view import RingView
+from dynafs.local.ports import Store, StoredChunk
 
 #: Pieces that are worked on before the run may give up.
 BACKLOG_MAX = 4096

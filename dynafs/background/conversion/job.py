@@ -22,18 +22,18 @@ from dynafs.background.compaction.segment_usage import segment_usage
 from dynafs.background.conversion.backlog import Backlog
 from dynafs.background.conversion.piece import Outcome, PieceConverter
 from dynafs.background.resync.fill import listed_ids
+from dynafs.cluster.jobs.job import UNLIMITED, Job, JobRegistry
+from dynafs.cluster.jobs.window import Move, Window
+from dynafs.cluster.membership import RingConsensus
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.replica.fragments import END
 from dynafs.config import HealingSettings
-from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
-from dynafs.jobs.window import Move, Window
-from dynafs.membership import RingConsensus
-from dynafs.membership.cluster import Cluster
-from dynafs.observe import metrics
-from dynafs.ports import Store, StoredChunk
-from dynafs.replica.fragments import END
-from dynafs.ring.fragments import DATA_SLOTS, SLOTS, slot_of, stripe_of
-from dynafs.ring.view import RingView
-from dynafs.wire.messages.chunks import PieceRange
-from dynafs.wire.messages.fragments import ListFragments
+from dynafs.core.ring.fragments import DATA_SLOTS, SLOTS, slot_of, stripe_of
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.messages.chunks import PieceRange
+from dynafs.core.wire.messages.fragments import ListFragments
+from dynafs.local.observe import metrics
+from dynafs.local.ports import Store, StoredChunk
 
 #: After a run that has converted nothing, the pause grows to this multiple of its duration, up to a limit. It starts
 #: short, because a peer that had no space may only have been waiting for its compaction.

@@ -9,8 +9,8 @@ While records may be missing, a disk with further fragments may be missing too, 
 
 from dynafs.background.garbage_collection.job import GarbageCollector
 from dynafs.background.garbage_collection.suspects import entry_of, suspect
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Reference, Store
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.local.ports import Reference, Store
 
 #: A piece with more references than these waits for garbage collection.
 SHARERS_MAX = 256

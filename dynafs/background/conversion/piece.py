@@ -20,22 +20,22 @@ from dynafs.background.repair.cold_rows import load_rows
 from dynafs.background.repair.rescue import RescueGuard
 from dynafs.background.repair.transfer import Transfers
 from dynafs.background.repair.verification import verified_hash
-from dynafs.coordinator.chunk_reads import ChunkBytes
-from dynafs.coordinator.copies import send_copy
-from dynafs.coordinator.stripes.presence import Presence, ask_places
-from dynafs.coordinator.stripes.write import stays_whole
+from dynafs.cluster.coordinator.chunk_reads import ChunkBytes
+from dynafs.cluster.coordinator.copies import send_copy
+from dynafs.cluster.coordinator.stripes.presence import Presence, ask_places
+from dynafs.cluster.coordinator.stripes.write import stays_whole
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.ring.fragments import Place, fragment_id, is_fragment
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.erasure import encode_proven
+from dynafs.core.wire.fragments import TRAILER_SIZE_BYTES, origin_of
+from dynafs.core.wire.messages.chunks import StatChunks, StoreChunk
+from dynafs.core.wire.messages.references import ConfirmReferences, ReleaseReferences
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import ChunkUnavailable, PeerError, PeerUnreachable, StoreError, StoreFull
-from dynafs.jobs.tasks import gather_bounded
-from dynafs.membership.cluster import Cluster
-from dynafs.observe import metrics
-from dynafs.ports import Reference, Store, StoredChunk
-from dynafs.ring.fragments import Place, fragment_id, is_fragment
-from dynafs.ring.view import RingView
-from dynafs.wire.erasure import encode_proven
-from dynafs.wire.fragments import TRAILER_SIZE_BYTES, origin_of
-from dynafs.wire.messages.chunks import StatChunks, StoreChunk
-from dynafs.wire.messages.references import ConfirmReferences, ReleaseReferences
-from dynafs.wire.segments import chunk_id_of
+from dynafs.local.observe import metrics
+from dynafs.local.ports import Reference, Store, StoredChunk
 
 #: References of one piece that are handed over in one round.
 PAGE_REFERENCES = 16

@@ -11,8 +11,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from dynafs.api.operating.status import Problem
+from dynafs.cluster.jobs.expiring import run_command
 from dynafs.errors.counts import counted
-from dynafs.jobs.expiring import run_command
 
 #: Time spent on deletes after which a run is long.
 LONG_S = 1800.0

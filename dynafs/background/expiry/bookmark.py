@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from dynafs.jobs.job import Job
+from dynafs.cluster.jobs.job import Job
 
 
 class Bookmark(NamedTuple):

@@ -22,7 +22,23 @@ from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
-from dynafs.auditing.own_deletes import (
+from dynafs.background.expiry.bookmark import Bookmark
+from dynafs.background.expiry.own_files import OwnFiles
+from dynafs.background.expiry.pace import Pace
+from dynafs.background.expiry.versions import Candidate, candidates, first_range, ranges_in
+from dynafs.cluster.coordinator.bulk.waves import Deletion, Waves
+from dynafs.cluster.coordinator.commit import Committer
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.dated_rules import DatedRules
+from dynafs.core.files.lifecycle import NO_RULES, Due, Lifecycle
+from dynafs.core.files.name import UPLOADS_BUCKET
+from dynafs.core.files.notifications import DELETE
+from dynafs.core.files.write_condition import WriteCondition
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.errors import DynafsError, NotFound
+from dynafs.local.observe import metrics
+from dynafs.local.observe.events import get_logger
+from dynafs.objects.auditing.own_deletes import (
     EXPIRE_MARKER,
     EXPIRE_OBJECT,
     EXPIRE_UPLOAD,
@@ -31,30 +47,14 @@ from dynafs.auditing.own_deletes import (
     Expired,
     OwnDeletes,
 )
-from dynafs.background.expiry.bookmark import Bookmark
-from dynafs.background.expiry.own_files import OwnFiles
-from dynafs.background.expiry.pace import Pace
-from dynafs.background.expiry.versions import Candidate, candidates, first_range, ranges_in
-from dynafs.catalog.bucket_settings import BucketSettings
-from dynafs.catalog.buckets import Buckets
-from dynafs.catalog.versions import VersionLister
-from dynafs.contents.files import FileReader
-from dynafs.coordinator.bulk.waves import Deletion, Waves
-from dynafs.coordinator.commit import Committer
-from dynafs.errors import DynafsError, NotFound
-from dynafs.events.announcer import Announcer, Cause, Commit
-from dynafs.events.event import Actor
-from dynafs.files import FileName, Version
-from dynafs.files.dated_rules import DatedRules
-from dynafs.files.lifecycle import NO_RULES, Due, Lifecycle
-from dynafs.files.name import UPLOADS_BUCKET
-from dynafs.files.notifications import DELETE
-from dynafs.files.write_condition import WriteCondition
-from dynafs.multipart.open_uploads import OpenUpload
-from dynafs.multipart.upload_sessions import UploadSessions
-from dynafs.observe import metrics
-from dynafs.observe.events import get_logger
-from dynafs.quorum import QuorumPolicy
+from dynafs.objects.catalog.bucket_settings import BucketSettings
+from dynafs.objects.catalog.buckets import Buckets
+from dynafs.objects.catalog.versions import VersionLister
+from dynafs.objects.contents.files import FileReader
+from dynafs.objects.events.announcer import Announcer, Cause, Commit
+from dynafs.objects.events.event import Actor
+from dynafs.objects.multipart.open_uploads import OpenUpload
+from dynafs.objects.multipart.upload_sessions import UploadSessions
 
 log = get_logger()
 

@@ -10,13 +10,13 @@ from dynafs.api.lifecycle import DueCount
 from dynafs.api.sizes import human_size
 from dynafs.background.expiry.bucket_pass import PassServices
 from dynafs.background.expiry.versions import candidates
-from dynafs.catalog.listing import ListingReader
-from dynafs.catalog.versions import START
+from dynafs.core.files.lifecycle import Due, Lifecycle
+from dynafs.core.quorum import QuorumPolicy
 from dynafs.errors import Overloaded, QuorumError
 from dynafs.errors.counts import counted
-from dynafs.files.lifecycle import Due, Lifecycle
-from dynafs.multipart.open_uploads import OpenUploads
-from dynafs.quorum import QuorumPolicy
+from dynafs.objects.catalog.listing import ListingReader
+from dynafs.objects.catalog.versions import START
+from dynafs.objects.multipart.open_uploads import OpenUploads
 
 COUNT_S_MAX = 5.0
 PAGE_ROWS = 1000

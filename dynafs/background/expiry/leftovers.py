@@ -6,28 +6,28 @@ looks for them in its own index, and confirms their age at a quorum before it de
 
 from functools import partial
 
-from dynafs.auditing.own_deletes import EXPIRE_UPLOAD, Expired, OwnDeletes
 from dynafs.background.expiry.bookmark import Bookmark
 from dynafs.background.expiry.own_files import PAGE_FILES, OwnFiles
 from dynafs.background.expiry.pace import Pace
 from dynafs.background.expiry.pauses import Pauses
-from dynafs.contents.files import FileReader
-from dynafs.contents.outcomes import KEPT_S
-from dynafs.coordinator.batch_delete import Chooses
-from dynafs.coordinator.bulk.waves import WIDTH_MAX
-from dynafs.coordinator.commit import Committer
-from dynafs.coordinator.forwarding import Receipt
+from dynafs.cluster.coordinator.batch_delete import Chooses
+from dynafs.cluster.coordinator.bulk.waves import WIDTH_MAX
+from dynafs.cluster.coordinator.commit import Committer
+from dynafs.cluster.coordinator.forwarding import Receipt
+from dynafs.cluster.jobs.cluster_throttle import ClusterThrottle
+from dynafs.cluster.jobs.job import Job, JobRegistry
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.peer_clocks import PeerClocks
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.name import OUTCOMES_BUCKET, UPLOADS_BUCKET
+from dynafs.core.quorum import QuorumPolicy
 from dynafs.errors import DynafsError, NotFound
-from dynafs.files import FileName, Version
-from dynafs.files.name import OUTCOMES_BUCKET, UPLOADS_BUCKET
-from dynafs.jobs.cluster_throttle import ClusterThrottle
-from dynafs.jobs.job import Job, JobRegistry
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.peer_clocks import PeerClocks
-from dynafs.multipart.upload_records import LIFETIME_S, unfinished_upload
-from dynafs.multipart.upload_sessions import began_ms_of
-from dynafs.ports import Store
-from dynafs.quorum import QuorumPolicy
+from dynafs.local.ports import Store
+from dynafs.objects.auditing.own_deletes import EXPIRE_UPLOAD, Expired, OwnDeletes
+from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.outcomes import KEPT_S
+from dynafs.objects.multipart.upload_records import LIFETIME_S, unfinished_upload
+from dynafs.objects.multipart.upload_sessions import began_ms_of
 
 INTERVAL_S = 3600.0
 #: Most pages that are read while old records wait for their batch to fill.

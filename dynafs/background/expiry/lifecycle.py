@@ -21,19 +21,19 @@ from dynafs.background.expiry.pace import Pace
 from dynafs.background.expiry.pauses import Pauses
 from dynafs.background.expiry.rule_changes import RuleChanges
 from dynafs.background.expiry.waits import RuleWaits
-from dynafs.catalog.bucket_settings import stored_setting
-from dynafs.catalog.listing import ListingReader
-from dynafs.catalog.upgrade_gate import UpgradeGate
+from dynafs.cluster.jobs.cluster_throttle import ClusterThrottle
+from dynafs.cluster.jobs.job import Job, JobRegistry
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.peer_clocks import PeerClocks
+from dynafs.core.files.dated_rules import DatedRules
+from dynafs.core.files.lifecycle import SETTING, Lifecycle
+from dynafs.core.files.write_condition import WriteCondition
+from dynafs.core.wire import features
 from dynafs.errors import DynafsError, NotFound
-from dynafs.files.dated_rules import DatedRules
-from dynafs.files.lifecycle import SETTING, Lifecycle
-from dynafs.files.write_condition import WriteCondition
-from dynafs.jobs.cluster_throttle import ClusterThrottle
-from dynafs.jobs.job import Job, JobRegistry
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.peer_clocks import PeerClocks
-from dynafs.ports import Store
-from dynafs.wire import features
+from dynafs.local.ports import Store
+from dynafs.objects.catalog.bucket_settings import stored_setting
+from dynafs.objects.catalog.listing import ListingReader
+from dynafs.objects.catalog.upgrade_gate import UpgradeGate
 
 INTERVAL_S = 3600.0
 #: Time in which a run should end. Rules count in days.

@@ -7,13 +7,13 @@ its share in its local index.
 from collections.abc import AsyncIterator
 from typing import NamedTuple
 
-from dynafs.files import FileName, Version
-from dynafs.jobs.job import Job
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Store
-from dynafs.ring import file_hash
-from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages.listings import COUNTED_SLICES, PathRange
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.files import FileName, Version
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.messages.listings import COUNTED_SLICES, PathRange
+from dynafs.local.ports import Store
+from dynafs.local.storage.index.stored import stored_record
 
 #: Rows between which the node serves clients.
 PAGE_FILES = 64

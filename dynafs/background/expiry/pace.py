@@ -10,12 +10,12 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import partial
 
-from dynafs.auditing.own_deletes import OVERTAKEN
 from dynafs.background.expiry.backlog import Backlog
 from dynafs.background.expiry.pauses import Pauses
+from dynafs.cluster.jobs.cluster_throttle import ClusterThrottle
+from dynafs.cluster.jobs.job import REQUESTED_SHARE_MIN, STEP_PAUSE_S_MAX, Job
 from dynafs.errors import DynafsError
-from dynafs.jobs.cluster_throttle import ClusterThrottle
-from dynafs.jobs.job import REQUESTED_SHARE_MIN, STEP_PAUSE_S_MAX, Job
+from dynafs.objects.auditing.own_deletes import OVERTAKEN
 
 #: Shortest pause after a wave of deletes.
 PAUSE_S = 0.005

@@ -19,15 +19,15 @@ from contextlib import suppress
 
 import msgspec
 
+from dynafs.cluster.jobs.expiring import EXPIRING_JOBS
+from dynafs.cluster.jobs.job import Job, JobRegistry
+from dynafs.cluster.jobs.tasks import BoundedTasks
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.wire.messages.lifecycle import KnownPauses, PauseOrder, SharePauses
+from dynafs.core.wire.messages.operations import ControlJob
 from dynafs.errors import ReadQuorumLost, WriteQuorumLost
-from dynafs.jobs.expiring import EXPIRING_JOBS
-from dynafs.jobs.job import Job, JobRegistry
-from dynafs.jobs.tasks import BoundedTasks
-from dynafs.membership.cluster import Cluster
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Clock, Store
-from dynafs.wire.messages.lifecycle import KnownPauses, PauseOrder, SharePauses
-from dynafs.wire.messages.operations import ControlJob
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer, Clock, Store
 
 PAUSES_FACT = "pauses"
 #: A node that has missed an order deletes for at most this long.

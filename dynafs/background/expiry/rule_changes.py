@@ -8,16 +8,16 @@ import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 
-from dynafs.catalog.bucket_settings import BucketSettings
+from dynafs.cluster.jobs.tasks import BoundedTasks
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.poll import poll
+from dynafs.core.files.lifecycle import NO_RULES, Lifecycle
+from dynafs.core.wire.messages.lifecycle import ApplyRules, StartRules
+from dynafs.core.wire.messages.message import Stored
 from dynafs.errors import DynafsError
-from dynafs.files.lifecycle import NO_RULES, Lifecycle
-from dynafs.jobs.tasks import BoundedTasks
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.poll import poll
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer
-from dynafs.wire.messages.lifecycle import ApplyRules, StartRules
-from dynafs.wire.messages.message import Stored
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer
+from dynafs.objects.catalog.bucket_settings import BucketSettings
 
 #: Changes within this time start one run.
 DELAY_S = 10.0

@@ -14,13 +14,13 @@ from collections.abc import AsyncIterator, Callable
 from typing import NamedTuple
 
 from dynafs.background.expiry.own_files import OwnFiles, OwnPage
-from dynafs.catalog.versions import START, Position, VersionLister
-from dynafs.files import FileName, Version
-from dynafs.files.history.changes import Purge, RequiredState
-from dynafs.files.history.ids import NUMBER_MAX, internal_id
-from dynafs.files.lifecycle import Due, Lifecycle
-from dynafs.quorum import QuorumPolicy
-from dynafs.ring import file_hash
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.history.changes import Purge, RequiredState
+from dynafs.core.files.history.ids import NUMBER_MAX, internal_id
+from dynafs.core.files.lifecycle import Due, Lifecycle
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.core.ring import file_hash
+from dynafs.objects.catalog.versions import START, Position, VersionLister
 
 PAGE_VERSIONS = 512
 #: Mean number of files in a range. Several pages, because the last page of a range reads beyond its end.

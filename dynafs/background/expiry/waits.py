@@ -15,18 +15,18 @@ from dynafs.api.lifecycle import DueCount, RulePreview, RuleProposal, RuleWait
 from dynafs.background.expiry.bucket_pass import PassServices
 from dynafs.background.expiry.due_count import DueCounter, due_in_words
 from dynafs.background.expiry.rule_changes import RuleChanges
-from dynafs.catalog.listing import ListingReader
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.membership.peer_clocks import PeerClocks
+from dynafs.core.files import Version
+from dynafs.core.files.dated_rules import SETTING, DatedRules
+from dynafs.core.files.keep_rule import with_keep_days
+from dynafs.core.files.lifecycle import Lifecycle
+from dynafs.core.files.rule_clauses import deletes
+from dynafs.core.files.versioning import versioning_of
 from dynafs.errors import DynafsError
 from dynafs.errors.counts import counted
 from dynafs.errors.names import name_list
-from dynafs.files import Version
-from dynafs.files.dated_rules import SETTING, DatedRules
-from dynafs.files.keep_rule import with_keep_days
-from dynafs.files.lifecycle import Lifecycle
-from dynafs.files.rule_clauses import deletes
-from dynafs.files.versioning import versioning_of
-from dynafs.jobs.job import Job
-from dynafs.membership.peer_clocks import PeerClocks
+from dynafs.objects.catalog.listing import ListingReader
 
 PAGE_BUCKETS = 256
 #: Time in which the status looks for waits.

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Iterable
 
-from dynafs.ports import Facts
+from dynafs.local.ports import Facts
 
 
 def is_accepted(facts: Facts, upload_id: bytes) -> bool:

@@ -36,15 +36,15 @@ from dynafs.background.garbage_collection.known_causes import KnownCauses
 from dynafs.background.garbage_collection.orphan_reports import OrphanReport, ask_about_orphans, must_hold
 from dynafs.background.garbage_collection.orphans import Kind, Mark, OrphanCount, Tally, mark_of, with_mark
 from dynafs.background.repair.record_comparison import differing_keys
-from dynafs.membership import DiskHistory
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.facts import put_fact_soon
-from dynafs.membership.lost_writes import LostWrites
-from dynafs.ports import Clock, QueueEntry, Reference, Store
-from dynafs.ports.rows import Gap
-from dynafs.ring import file_hash
-from dynafs.storage.index.stored import decode_stored
-from dynafs.wire.messages.bulk import ROWS_MAX
+from dynafs.cluster.membership import DiskHistory
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.facts import put_fact_soon
+from dynafs.cluster.membership.lost_writes import LostWrites
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.messages.bulk import ROWS_MAX
+from dynafs.local.ports import Clock, QueueEntry, Reference, Store
+from dynafs.local.ports.rows import Gap
+from dynafs.local.storage.index.stored import decode_stored
 
 #: The running time for which an orphan stays at least. It is no setting, so that no mistake in the settings ends it.
 ORPHAN_GRACE_S = 7 * 86_400

@@ -7,9 +7,9 @@ cut to eight bytes, and kept in parallel arrays for binary search.
 from array import array
 from bisect import bisect_left, bisect_right
 
-from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES
-from dynafs.ports import Reference
-from dynafs.ring.keyspace import partition_of
+from dynafs.core.files.manifest import CHUNK_ID_SIZE_BYTES
+from dynafs.core.ring.keyspace import partition_of
+from dynafs.local.ports import Reference
 
 _PREFIX_SIZE_BYTES = 8
 

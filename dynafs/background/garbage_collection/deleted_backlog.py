@@ -6,9 +6,9 @@ Such data normally waits for a grace period. A *reclaim* frees it early, on requ
 from collections.abc import Callable
 
 from dynafs.background.garbage_collection.grace import Grace
-from dynafs.jobs.job import Job
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Store
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.local.ports import Store
 
 
 class DeletedBacklog:

@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 from dynafs.config.time_limits import TimeLimits
 from dynafs.errors import StoreError
-from dynafs.ports import Clock, QueueEntry, Reference, Store
+from dynafs.local.ports import Clock, QueueEntry, Reference, Store
 
 RUNNING_TIME_FACT = "collection_running_time"
 _TOKEN_SIZE_BYTES = 8

@@ -8,15 +8,15 @@ member. Such a *hidden* version can return with that member, so the references t
 
 from collections.abc import Collection, Sequence
 
-from dynafs.catalog.buckets import Buckets
-from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.cluster.coordinator.records import ReplicatedRecords
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.files import FileName
+from dynafs.core.ring import file_hash
 from dynafs.errors import DynafsError, NotFound, PeerUnreachable
-from dynafs.files import FileName
-from dynafs.jobs.job import Job
-from dynafs.jobs.tasks import gather_bounded
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Reference
-from dynafs.ring import file_hash
+from dynafs.local.ports import Reference
+from dynafs.objects.catalog.buckets import Buckets
 
 READS_AT_ONCE = 32
 

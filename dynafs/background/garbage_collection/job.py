@@ -58,16 +58,16 @@ from dynafs.background.garbage_collection.use_reader import UseReader
 from dynafs.background.hinted_handoff.job import Handoff
 from dynafs.background.repair.job_runs import run_to_end
 from dynafs.background.repair.rescue import RescueGuard
+from dynafs.cluster.jobs.job import Job, JobRegistry
+from dynafs.cluster.membership import DiskHistory
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.lost_writes import LostWrites
+from dynafs.cluster.replica.references import is_within
 from dynafs.config import HealingSettings
 from dynafs.errors import DynafsError
-from dynafs.jobs.job import Job, JobRegistry
-from dynafs.membership import DiskHistory
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.lost_writes import LostWrites
-from dynafs.observe import metrics
-from dynafs.observe.events import get_logger
-from dynafs.ports import Clock, QueueEntry, Reference, Store
-from dynafs.replica.references import is_within
+from dynafs.local.observe import metrics
+from dynafs.local.observe.events import get_logger
+from dynafs.local.ports import Clock, QueueEntry, Reference, Store
 
 log = get_logger()
 

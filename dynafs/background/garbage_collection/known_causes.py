@@ -9,11 +9,11 @@ from functools import partial
 
 import msgspec
 
-from dynafs.membership.facts import put_fact_soon
-from dynafs.membership.lost_writes import LostWrites
-from dynafs.ports import Clock, Store
-from dynafs.ports.rows import GAP_FACT, Gap
-from dynafs.storage.index.stored import decode_stored
+from dynafs.cluster.membership.facts import put_fact_soon
+from dynafs.cluster.membership.lost_writes import LostWrites
+from dynafs.local.ports import Clock, Store
+from dynafs.local.ports.rows import GAP_FACT, Gap
+from dynafs.local.storage.index.stored import decode_stored
 
 CAUSES_FACT = "orphan_causes"
 

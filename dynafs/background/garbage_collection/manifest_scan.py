@@ -35,19 +35,19 @@ from dynafs.background.garbage_collection.candidates import Candidates
 from dynafs.background.garbage_collection.use_reader import ATTEMPTS_MAX, PAGE_RECORDS, UseReader
 from dynafs.background.repair.cold_rows import load_rows
 from dynafs.background.repair.transfer import add_references
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.files.manifest import split_ids
+from dynafs.core.files.name import ROWS_PREFIX
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.messages.message import Question
+from dynafs.core.wire.messages.references import ScanManifests, manifest_rows
+from dynafs.core.wire.messages.scans import END_KEY, Cursor, ScanUses, Use, checked_uses
 from dynafs.errors import DynafsError, PeerError, RingOutdated
-from dynafs.files.manifest import split_ids
-from dynafs.files.name import ROWS_PREFIX
-from dynafs.jobs.job import Job
-from dynafs.jobs.tasks import gather_bounded
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Answer, Reference, Store
-from dynafs.ports.peers import R
-from dynafs.ports.rows import GUESSED_MS
-from dynafs.ring.view import RingView
-from dynafs.wire.messages.message import Question
-from dynafs.wire.messages.references import ScanManifests, manifest_rows
-from dynafs.wire.messages.scans import END_KEY, Cursor, ScanUses, Use, checked_uses
+from dynafs.local.ports import Answer, Reference, Store
+from dynafs.local.ports.peers import R
+from dynafs.local.ports.rows import GUESSED_MS
 
 #: References restored with one sync.
 PAGE_REFERENCES = 512

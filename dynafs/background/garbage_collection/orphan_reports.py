@@ -8,13 +8,13 @@ releases ignore that field, and send none.
 import msgspec
 
 from dynafs.background.garbage_collection.orphans import Tally
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.poll import Poll
+from dynafs.cluster.membership.reports import ask_reports
+from dynafs.core.wire.messages.reclaim import ControlReclaim
 from dynafs.errors import PeerOutdated
 from dynafs.errors.names import in_order
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.poll import Poll
-from dynafs.membership.reports import ask_reports
-from dynafs.ports.rows import Gap
-from dynafs.wire.messages.reclaim import ControlReclaim
+from dynafs.local.ports.rows import Gap
 
 
 class OrphanReport(msgspec.Struct, frozen=True):

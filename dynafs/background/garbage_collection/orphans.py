@@ -17,7 +17,7 @@ import msgspec
 
 from dynafs.background.garbage_collection.grace import NOTE_SIZE_BYTES
 from dynafs.background.garbage_collection.known_causes import Causes
-from dynafs.ports import QueueEntry, Reference, Store
+from dynafs.local.ports import QueueEntry, Reference, Store
 
 #: Unexplained orphans of more than this share of a node's segments point to missing records.
 SUSPECT_SHARE = 0.05

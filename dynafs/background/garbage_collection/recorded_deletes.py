@@ -17,12 +17,12 @@ from contextlib import suppress
 
 import msgspec
 
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.wire.messages.bulk import ROWS_MAX
+from dynafs.core.wire.messages.references import ReleaseUploads
 from dynafs.errors import DynafsError, StoreError
-from dynafs.jobs.job import Job
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Clock, Store
-from dynafs.wire.messages.bulk import ROWS_MAX
-from dynafs.wire.messages.references import ReleaseUploads
+from dynafs.local.ports import Clock, Store
 
 #: A period lasts at least half of `healing.reference_age_s`, and a reference is checked within three such halves.
 PERIODS_KEPT = 7

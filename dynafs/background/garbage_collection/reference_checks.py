@@ -16,12 +16,12 @@ from dynafs.background.garbage_collection.hidden_versions import HiddenVersions
 from dynafs.background.garbage_collection.suspects import suspect
 from dynafs.background.hinted_handoff.job import Handoff
 from dynafs.background.repair.upload_lookup import Found, UploadLookup
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.replica.references import is_within
+from dynafs.core.ring import file_hash
 from dynafs.errors import DynafsError, PeerUnreachable
-from dynafs.jobs.job import Job
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Clock, QueueEntry, Reference, Store
-from dynafs.replica.references import is_within
-from dynafs.ring import file_hash
+from dynafs.local.ports import Clock, QueueEntry, Reference, Store
 
 
 class ReferenceChecks:

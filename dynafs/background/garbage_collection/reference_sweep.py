@@ -12,10 +12,10 @@ An operator need not wait until a reference is old: the *search* finds the remai
 from dynafs.background.garbage_collection.grace import Grace
 from dynafs.background.garbage_collection.suspects import suspect
 from dynafs.background.repair.upload_lookup import UploadLookup
-from dynafs.jobs.job import Job
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Clock, Reference, Store
-from dynafs.replica.references import is_within
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.replica.references import is_within
+from dynafs.local.ports import Clock, Reference, Store
 
 #: References per page.
 PAGE_REFERENCES = 512

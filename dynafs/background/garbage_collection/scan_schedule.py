@@ -23,11 +23,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Literal
 
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.wire.messages.scans import PlannedScan, PlanScan
 from dynafs.errors import DynafsError
-from dynafs.membership.cluster import Cluster
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Clock, Store
-from dynafs.wire.messages.scans import PlannedScan, PlanScan
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer, Clock, Store
 
 #: The pause after a scan is this many times as long as it took, but at most the grace.
 SCAN_PAUSE_FACTOR = 100

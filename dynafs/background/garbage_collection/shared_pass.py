@@ -34,18 +34,18 @@ import msgspec
 
 from dynafs.background.garbage_collection.scan_schedule import ScanSchedule
 from dynafs.background.garbage_collection.use_reader import UseReader
+from dynafs.cluster.jobs.budget import Allowance, Budget
+from dynafs.cluster.jobs.throttle import Throttle
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.replica.fence import Fence
+from dynafs.cluster.replica.hints import HintBook
+from dynafs.core.files.manifest import split_ids
+from dynafs.core.ring.keyspace import partition_of
+from dynafs.core.wire.messages.scans import END_KEY, Cursor, ScannedUses, ScanUses, Use, checked_partitions
 from dynafs.errors import RingBehind
-from dynafs.files.manifest import split_ids
-from dynafs.jobs.budget import Allowance, Budget
-from dynafs.jobs.throttle import Throttle
-from dynafs.membership.cluster import Cluster
-from dynafs.observe.supervision import cancel_and_wait, outcome_of, supervised
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer
-from dynafs.replica.fence import Fence
-from dynafs.replica.hints import HintBook
-from dynafs.ring.keyspace import partition_of
-from dynafs.wire.messages.scans import END_KEY, Cursor, ScannedUses, ScanUses, Use, checked_partitions
+from dynafs.local.observe.supervision import cancel_and_wait, outcome_of, supervised
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer
 
 #: Divided by the number of nodes, this is the size limit of a reply. That bounds both what a member sends and what a
 #: collector receives at once. A reply may exceed its limit by the ids of one record or manifest page.

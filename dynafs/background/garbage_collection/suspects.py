@@ -7,7 +7,7 @@ upload was ever a version. The note has the reference's time, so a confirmation 
 from collections.abc import Iterable
 
 from dynafs.background.garbage_collection.grace import Grace
-from dynafs.ports import QueueEntry, Reference, Store
+from dynafs.local.ports import QueueEntry, Reference, Store
 
 
 def _note_of(reference: Reference) -> bytes:

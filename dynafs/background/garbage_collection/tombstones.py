@@ -27,27 +27,27 @@ import msgspec
 from dynafs.background.rejoin.stray_survey import NODES_AT_ONCE, StraySurvey
 from dynafs.background.repair.cold_rows import load_rows
 from dynafs.background.repair.record_comparison import differing_keys
-from dynafs.coordinator.backdated_delete import written_by_ms
+from dynafs.cluster.coordinator.backdated_delete import written_by_ms
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.cluster.membership import DiskHistory
+from dynafs.cluster.membership.clock_jumps import ClockJumps
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.last_run import LastRun
+from dynafs.cluster.replica.promises import PromiseBook
+from dynafs.core.files import Version
+from dynafs.core.files.history.upkeep import is_reapable
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.transition import Step
+from dynafs.core.wire.messages.bulk import checked_rows
+from dynafs.core.wire.messages.message import Stored
+from dynafs.core.wire.messages.records import ReapRecords
+from dynafs.core.wire.records import record_digest
 from dynafs.errors import DynafsError, StoreCorrupt
-from dynafs.files import Version
-from dynafs.files.history.upkeep import is_reapable
-from dynafs.jobs.tasks import gather_bounded
-from dynafs.membership import DiskHistory
-from dynafs.membership.clock_jumps import ClockJumps
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.last_run import LastRun
-from dynafs.observe import metrics
-from dynafs.observe.events import get_logger
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Store
-from dynafs.replica.promises import PromiseBook
-from dynafs.ring import file_hash
-from dynafs.ring.transition import Step
-from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages.bulk import checked_rows
-from dynafs.wire.messages.message import Stored
-from dynafs.wire.messages.records import ReapRecords
-from dynafs.wire.records import record_digest
+from dynafs.local.observe import metrics
+from dynafs.local.observe.events import get_logger
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer, Store
+from dynafs.local.storage.index.stored import stored_record
 
 log = get_logger()
 

@@ -12,18 +12,18 @@ from typing import TypeVar
 
 from dynafs.background.garbage_collection.accepted_losses import is_accepted
 from dynafs.background.repair.cold_rows import load_rows
-from dynafs.coordinator.chunk_reads import HedgedChunkRead
-from dynafs.coordinator.chunks import ChunkUse, ReplicatedChunks
+from dynafs.cluster.coordinator.chunk_reads import HedgedChunkRead
+from dynafs.cluster.coordinator.chunks import ChunkUse, ReplicatedChunks
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.replica.manifests import manifests_in
+from dynafs.core.files.name import file_key
+from dynafs.core.wire.messages.chunks import StatChunks
+from dynafs.core.wire.messages.references import ManifestRow
+from dynafs.core.wire.messages.scans import END_KEY, Cursor, Use
+from dynafs.core.wire.records import may_list_chunks
 from dynafs.errors import ChunkCorrupt, ChunkUnavailable, DynafsError
-from dynafs.files.name import file_key
-from dynafs.membership.cluster import Cluster
-from dynafs.observe import metrics
-from dynafs.ports import Store
-from dynafs.replica.manifests import manifests_in
-from dynafs.wire.messages.chunks import StatChunks
-from dynafs.wire.messages.references import ManifestRow
-from dynafs.wire.messages.scans import END_KEY, Cursor, Use
-from dynafs.wire.records import may_list_chunks
+from dynafs.local.observe import metrics
+from dynafs.local.ports import Store
 
 T = TypeVar("T")
 

@@ -36,29 +36,29 @@ from dynafs.background.repair.rescue import RescueGuard
 from dynafs.background.repair.strays import StraySpace
 from dynafs.background.repair.transfer import Transfers
 from dynafs.background.repair.verification import verified_hash
+from dynafs.cluster.coordinator.chunk_reads import ChunkBytes
+from dynafs.cluster.coordinator.copies import repair_chunk, send_copy
+from dynafs.cluster.jobs.job import UNLIMITED, Job, JobRegistry
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.cluster.jobs.window import BATCHES_MAX, Move
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.replica.hints import HINT_SIZE_BYTES, HintBook
 from dynafs.config import HealingSettings
-from dynafs.coordinator.chunk_reads import ChunkBytes
-from dynafs.coordinator.copies import repair_chunk, send_copy
+from dynafs.core.files.history.upkeep import is_reapable
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.fragments import Place, is_fragment, slot_of
+from dynafs.core.wire.erasure import encode
+from dynafs.core.wire.messages.bulk import ROWS_MAX
+from dynafs.core.wire.messages.chunks import StoreChunk
+from dynafs.core.wire.messages.records import StoreRecord
+from dynafs.core.wire.messages.references import ConfirmReferences, ReleaseReferences
+from dynafs.core.wire.records import record_digest
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import DynafsError, PeerRefused, PeerTimeout, PeerUnreachable, RingOutdated
-from dynafs.files.history.upkeep import is_reapable
-from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
-from dynafs.jobs.tasks import gather_bounded
-from dynafs.jobs.window import BATCHES_MAX, Move
-from dynafs.membership.cluster import Cluster
-from dynafs.observe import metrics
-from dynafs.observe.events import get_logger
-from dynafs.ports import Clock, Hint, Reference, Store
-from dynafs.replica.hints import HINT_SIZE_BYTES, HintBook
-from dynafs.ring import file_hash
-from dynafs.ring.fragments import Place, is_fragment, slot_of
-from dynafs.storage.index.stored import stored_record
-from dynafs.wire.erasure import encode
-from dynafs.wire.messages.bulk import ROWS_MAX
-from dynafs.wire.messages.chunks import StoreChunk
-from dynafs.wire.messages.records import StoreRecord
-from dynafs.wire.messages.references import ConfirmReferences, ReleaseReferences
-from dynafs.wire.records import record_digest
-from dynafs.wire.segments import chunk_id_of
+from dynafs.local.observe import metrics
+from dynafs.local.observe.events import get_logger
+from dynafs.local.ports import Clock, Hint, Reference, Store
+from dynafs.local.storage.index.stored import stored_record
 
 log = get_logger()
 

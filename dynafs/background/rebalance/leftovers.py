@@ -8,12 +8,12 @@ which is then pulled like a missing one.
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 
+from dynafs.cluster.jobs.job import Job
+from dynafs.core.ring import leaves_per_partition
+from dynafs.core.ring.transition import Step
+from dynafs.core.ring.view import RingView
 from dynafs.errors import ChunkCorrupt, ChunkMissing
-from dynafs.jobs.job import Job
-from dynafs.ports import Store
-from dynafs.ring import leaves_per_partition
-from dynafs.ring.transition import Step
-from dynafs.ring.view import RingView
+from dynafs.local.ports import Store
 
 #: The version of the ring for which the leftovers were found intact. Durable, because after a restart all that was
 #: pulled so far would look like leftovers.

@@ -23,19 +23,19 @@ from dynafs.background.repair.transfer import Merge, Transfers
 from dynafs.background.resync.fill import Fill
 from dynafs.background.resync.record_stream import RecordStream
 from dynafs.background.resync.tree_pull import TreePull
+from dynafs.cluster.jobs.job import Job, JobRegistry
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.replica.gains import stops_at_soft_mark
+from dynafs.core.files.history.upkeep import needs_room
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.transition import RingState, Step
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.messages.ring import LearnRing
+from dynafs.core.wire.messages.trees import TREE_KINDS
+from dynafs.core.wire.records import decode_record
+from dynafs.core.wire.ring import encode_ring_state
 from dynafs.errors import DynafsError, PeerRefused, RingBehind, RingChanged
-from dynafs.files.history.upkeep import needs_room
-from dynafs.jobs.job import Job, JobRegistry
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Store
-from dynafs.replica.gains import stops_at_soft_mark
-from dynafs.ring import file_hash
-from dynafs.ring.transition import RingState, Step
-from dynafs.ring.view import RingView
-from dynafs.wire.messages.ring import LearnRing
-from dynafs.wire.messages.trees import TREE_KINDS
-from dynafs.wire.records import decode_record
-from dynafs.wire.ring import encode_ring_state
+from dynafs.local.ports import Store
 
 #: Pause between pulls while the disk has no room. They succeed only if what is missing was deleted meanwhile.
 FULL_RETRY_S = 30.0

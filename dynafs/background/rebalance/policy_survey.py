@@ -8,13 +8,13 @@ from collections.abc import Collection, Mapping
 from contextlib import suppress
 from typing import NamedTuple
 
-from dynafs.catalog.buckets import Buckets
-from dynafs.catalog.listing import ListingReader
-from dynafs.catalog.page_round import fewest_owners
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.core.ring import Ring
 from dynafs.errors import NotFound, ReadQuorumLost
-from dynafs.membership.cluster import Cluster
-from dynafs.quorum import QuorumPolicy
-from dynafs.ring import Ring
+from dynafs.objects.catalog.buckets import Buckets
+from dynafs.objects.catalog.listing import ListingReader
+from dynafs.objects.catalog.page_round import fewest_owners
 
 PAGE_BUCKETS = 256
 

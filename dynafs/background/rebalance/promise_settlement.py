@@ -17,19 +17,19 @@ Found by the model in `tests/model`, rule 12; the simulator replays it (`promise
 import asyncio
 
 from dynafs.background.repair.cold_rows import load_rows
-from dynafs.catalog.buckets import Buckets
-from dynafs.coordinator.decision import Decider
-from dynafs.coordinator.goal import Goal, keep
-from dynafs.coordinator.lesser_quorums import upkeep_quorum
-from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.cluster.coordinator.decision import Decider
+from dynafs.cluster.coordinator.goal import Goal, keep
+from dynafs.cluster.coordinator.lesser_quorums import upkeep_quorum
+from dynafs.cluster.coordinator.records import ReplicatedRecords
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.replica.promises import PromiseBook
+from dynafs.core.files import FileName
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.view import RingView
 from dynafs.errors import NotFound
-from dynafs.files import FileName
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Store
-from dynafs.replica.promises import PromiseBook
-from dynafs.ring import file_hash
-from dynafs.ring.view import RingView
-from dynafs.storage.index.stored import stored_record
+from dynafs.local.ports import Store
+from dynafs.local.storage.index.stored import stored_record
+from dynafs.objects.catalog.buckets import Buckets
 
 #: Promises read, and files decided, at the same time.
 PAGE_KEYS = 32

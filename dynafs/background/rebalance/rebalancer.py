@@ -17,19 +17,19 @@ from contextlib import suppress
 from dynafs.background.rebalance.partition_pull import PartitionPull, packed, unpacked
 from dynafs.background.rebalance.policy_survey import PolicySurvey
 from dynafs.background.rebalance.promise_settlement import PromiseSettlement
-from dynafs.coordinator.lesser_quorums import older_members
+from dynafs.cluster.coordinator.lesser_quorums import older_members
+from dynafs.cluster.jobs.job import UNLIMITED, Job, JobRegistry
+from dynafs.cluster.membership import RingConsensus, RingRegister
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.peer_keys import PeerKeys
+from dynafs.core.quorum import majority_of
+from dynafs.core.ring.transition import RingState, Step
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.messages.ring import LearnRing, Pulled, ReadPulled, ReadRing
+from dynafs.core.wire.ring import encode_ring_state
 from dynafs.errors import DynafsError, RingChanged
-from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
-from dynafs.membership import RingConsensus, RingRegister
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.peer_keys import PeerKeys
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer
-from dynafs.quorum import majority_of
-from dynafs.ring.transition import RingState, Step
-from dynafs.ring.view import RingView
-from dynafs.wire.messages.ring import LearnRing, Pulled, ReadPulled, ReadRing
-from dynafs.wire.ring import encode_ring_state
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer
 
 #: Pause between checks of the ring state.
 INTERVAL_S = 60.0

@@ -7,8 +7,8 @@ moment. Once the debt is paid, the current size becomes the next one, and the ag
 
 import struct
 
-from dynafs.membership.facts import put_fact_soon
-from dynafs.ports import Store
+from dynafs.cluster.membership.facts import put_fact_soon
+from dynafs.local.ports import Store
 
 #: A backlog is late when it is this many times as old as the waits of its job explain.
 LATE_FACTOR = 4

@@ -13,10 +13,10 @@ from contextlib import suppress
 
 from dynafs.background.compaction.checkpointing import Checkpointer
 from dynafs.background.repair.job_runs import POLL_S
-from dynafs.membership.cluster import Cluster
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer
-from dynafs.wire.messages.reclaim import CheckpointState, RenewCheckpoint
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.wire.messages.reclaim import CheckpointState, RenewCheckpoint
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer
 
 #: A full disk waits no longer. A checkpoint that needs more time, or the freed space, is finished afterwards.
 WAIT_S_MAX = 30.0

@@ -23,15 +23,15 @@ from contextlib import suppress
 import msgspec
 
 from dynafs.background.garbage_collection.grace import Clearance
-from dynafs.contents.pins import Pins
-from dynafs.contents.references import ReferenceNotifier
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.wire.messages.operations import decode_report
+from dynafs.core.wire.messages.reclaim import ConfirmTransfers, PinnedUploads
 from dynafs.errors import DynafsError, PeerOutdated, PeerTimeout, PeerUnreachable, RingOutdated, failure_code
 from dynafs.errors.names import name_list
-from dynafs.membership.cluster import Cluster
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer
-from dynafs.wire.messages.operations import decode_report
-from dynafs.wire.messages.reclaim import ConfirmTransfers, PinnedUploads
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer
+from dynafs.objects.contents.pins import Pins
+from dynafs.objects.contents.references import ReferenceNotifier
 
 #: Requests to a member that is busy or silent.
 ATTEMPTS_MAX = 4

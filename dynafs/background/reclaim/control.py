@@ -16,15 +16,15 @@ from dynafs.background.garbage_collection.backstop import Backstop
 from dynafs.background.garbage_collection.orphan_reports import OrphanReport, ask_about_orphans, must_hold
 from dynafs.background.reclaim.confirmation import reason_of
 from dynafs.background.reclaim.reclaimer import Reclaimer
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.poll import Poll
+from dynafs.cluster.membership.reports import ask_reports, report_answer
+from dynafs.core.wire.messages.operations import Report, decode_report
+from dynafs.core.wire.messages.reclaim import ControlReclaim
 from dynafs.errors import NotSafe
 from dynafs.errors.names import in_order
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.poll import Poll
-from dynafs.membership.reports import ask_reports, report_answer
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer
-from dynafs.wire.messages.operations import Report, decode_report
-from dynafs.wire.messages.reclaim import ControlReclaim
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer
 
 _FREEING = "freeing orphans"
 

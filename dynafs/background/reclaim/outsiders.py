@@ -4,9 +4,9 @@ A node that stores a chunk here has had a handshake with this one. Its upload ca
 names of the nodes outside the ring are stored, and count after a start until their leases have ended.
 """
 
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.facts import put_fact_soon
-from dynafs.ports import Store
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.facts import put_fact_soon
+from dynafs.local.ports import Store
 
 OUTSIDERS_FACT = "outsiders"
 

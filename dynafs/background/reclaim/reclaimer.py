@@ -18,11 +18,11 @@ from dynafs.background.garbage_collection.job import GarbageCollector
 from dynafs.background.reclaim.checkpoint_renewal import CheckpointRenewal
 from dynafs.background.reclaim.confirmation import Confirmation, Unconfirmed
 from dynafs.background.reclaim.outsiders import Outsiders
+from dynafs.cluster.jobs.job import Job, JobRegistry
+from dynafs.cluster.membership.cluster import Cluster
 from dynafs.errors import DynafsError, NotSafe
-from dynafs.jobs.job import Job, JobRegistry
-from dynafs.membership.cluster import Cluster
-from dynafs.observe.events import get_logger
-from dynafs.ports import Store
+from dynafs.local.observe.events import get_logger
+from dynafs.local.ports import Store
 
 log = get_logger()
 

@@ -16,12 +16,12 @@ from dynafs.background.garbage_collection.deleted_backlog import DeletedBacklog
 from dynafs.background.garbage_collection.scan_schedule import SCAN_PAUSE_FACTOR_URGENT
 from dynafs.background.reclaim.backlog_age import BacklogAge
 from dynafs.background.reclaim.reclaimer import Reclaimer
+from dynafs.cluster.membership.cluster import Cluster
 from dynafs.config import HealingSettings
 from dynafs.errors import StoreError
 from dynafs.errors.names import name_list
-from dynafs.membership.cluster import Cluster
-from dynafs.observe.supervision import cancel_and_wait, supervised
-from dynafs.ports import Store
+from dynafs.local.observe.supervision import cancel_and_wait, supervised
+from dynafs.local.ports import Store
 
 #: Time between two samples. A reclaim starts this long after a delete, and so serves those that follow it too.
 LOOK_S = 5.0

@@ -13,18 +13,18 @@ The sender keeps what was refused (`rescue`), and cannot join again before it ha
 Tested by the scenarios in `sim.scenarios.former_members`, and with real nodes in `tests/recovery`.
 """
 
+from dynafs.cluster.coordinator.records import ReplicatedRecords
+from dynafs.cluster.membership import DiskHistory
+from dynafs.cluster.replica.fence import Fence
 from dynafs.config import Settings
-from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.core.files import FileName, Record, Version
+from dynafs.core.files.bucket_fields import predates
+from dynafs.core.files.history.upkeep import may_be_deleted
+from dynafs.core.files.name import SYSTEM_BUCKETS
+from dynafs.core.quorum import QuorumPolicy
 from dynafs.errors import RingOutdated
-from dynafs.files import FileName, Record, Version
-from dynafs.files.bucket_fields import predates
-from dynafs.files.history.upkeep import may_be_deleted
-from dynafs.files.name import SYSTEM_BUCKETS
-from dynafs.membership import DiskHistory
-from dynafs.ports import Clock, Store
-from dynafs.quorum import QuorumPolicy
-from dynafs.replica.fence import Fence
-from dynafs.storage.index.stored import stored_record
+from dynafs.local.ports import Clock, Store
+from dynafs.local.storage.index.stored import stored_record
 
 
 class FormerRecords:

@@ -34,15 +34,27 @@ from dynafs.background.rejoin.unconfirmed_records import UnconfirmedRecords
 from dynafs.background.rejoin.withdrawn_chunks import unlist_chunks
 from dynafs.background.repair.cold_rows import load_rows
 from dynafs.background.repair.transfer import Merge, merge_pulled
-from dynafs.catalog.buckets import Buckets
-from dynafs.catalog.commit_modes import CommitModes
-from dynafs.causality.stamp import hybrid_time
-from dynafs.causality.version_set import covers
-from dynafs.contents.claims import ChunkClaim, Claims
-from dynafs.contents.files import FileReader
-from dynafs.contents.references import all_chunk_ids
-from dynafs.coordinator.chunk_reads import HedgedChunkRead
-from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.cluster.coordinator.chunk_reads import HedgedChunkRead
+from dynafs.cluster.coordinator.records import ReplicatedRecords
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.jobs.progress import Progress
+from dynafs.cluster.jobs.tasks import gather_bounded, note_failure
+from dynafs.cluster.jobs.window import Window
+from dynafs.cluster.membership import DiskHistory, RingConsensus
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.replica.forked_heads import kept_row
+from dynafs.cluster.replica.remade_buckets import merge_records
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.core.causality.version_set import covers
+from dynafs.core.files import FileName, Record, Version
+from dynafs.core.files.bucket_fields import predates
+from dynafs.core.files.history.upkeep import is_reapable
+from dynafs.core.files.name import SYSTEM_BUCKETS, file_key
+from dynafs.core.files.version import EMPTY
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.messages.records import ReadRecord
+from dynafs.core.wire.messages.ring import AskStatus, NodeStatus
+from dynafs.core.wire.records import decode_record, encode_record
 from dynafs.errors import (
     BucketClosing,
     ChunkUnavailable,
@@ -53,26 +65,14 @@ from dynafs.errors import (
     StoreFull,
     WriteQuorumLost,
 )
-from dynafs.files import FileName, Record, Version
-from dynafs.files.bucket_fields import predates
-from dynafs.files.history.upkeep import is_reapable
-from dynafs.files.name import SYSTEM_BUCKETS, file_key
-from dynafs.files.version import EMPTY
-from dynafs.jobs.job import Job
-from dynafs.jobs.progress import Progress
-from dynafs.jobs.tasks import gather_bounded, note_failure
-from dynafs.jobs.window import Window
-from dynafs.membership import DiskHistory, RingConsensus
-from dynafs.membership.cluster import Cluster
-from dynafs.observe.events import get_logger
-from dynafs.ports import Clock, Store
-from dynafs.replica.forked_heads import kept_row
-from dynafs.replica.remade_buckets import merge_records
-from dynafs.ring import file_hash
-from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages.records import ReadRecord
-from dynafs.wire.messages.ring import AskStatus, NodeStatus
-from dynafs.wire.records import decode_record, encode_record
+from dynafs.local.observe.events import get_logger
+from dynafs.local.ports import Clock, Store
+from dynafs.local.storage.index.stored import stored_record
+from dynafs.objects.catalog.buckets import Buckets
+from dynafs.objects.catalog.commit_modes import CommitModes
+from dynafs.objects.contents.claims import ChunkClaim, Claims
+from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.references import all_chunk_ids
 
 log = get_logger()
 

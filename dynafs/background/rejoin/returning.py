@@ -15,13 +15,13 @@ import asyncio
 import math
 
 from dynafs.background.rejoin.return_review import ReturnReview, ReviewServices
-from dynafs.coordinator.commit_gate import CommitGate
+from dynafs.cluster.coordinator.commit_gate import CommitGate
+from dynafs.cluster.jobs.job import Job, JobRegistry
+from dynafs.cluster.jobs.progress import SAMPLE_INTERVAL_S
+from dynafs.core.ring.absence import returning, taken_in
+from dynafs.core.ring.transition import Absence, RingState
 from dynafs.errors import ReplicaIncomplete, RingChanged
-from dynafs.jobs.job import Job, JobRegistry
-from dynafs.jobs.progress import SAMPLE_INTERVAL_S
-from dynafs.observe.events import get_logger
-from dynafs.ring.absence import returning, taken_in
-from dynafs.ring.transition import Absence, RingState
+from dynafs.local.observe.events import get_logger
 
 log = get_logger()
 

@@ -15,15 +15,15 @@ import math
 
 import msgspec
 
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.ring import leaves_per_partition
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.messages.bulk import ROWS_MAX
+from dynafs.core.wire.messages.ring import ReadRing
+from dynafs.core.wire.messages.trees import CompareTrees
 from dynafs.errors import PeerUnreachable, RingChanged
-from dynafs.jobs.tasks import gather_bounded
-from dynafs.membership.cluster import Cluster
-from dynafs.ring import leaves_per_partition
-from dynafs.ring.view import RingView
-from dynafs.storage.index.merkle import RECORDS, SUM_SIZE_BYTES
-from dynafs.wire.messages.bulk import ROWS_MAX
-from dynafs.wire.messages.ring import ReadRing
-from dynafs.wire.messages.trees import CompareTrees
+from dynafs.local.storage.index.merkle import RECORDS, SUM_SIZE_BYTES
 
 #: Members that are asked at the same time.
 NODES_AT_ONCE = 16

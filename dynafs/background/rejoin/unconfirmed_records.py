@@ -23,19 +23,19 @@ from dynafs.background.anti_entropy.tree_comparison import BATCH_ROWS, PAGE_RANG
 from dynafs.background.anti_entropy.tree_descent import Descent, PeersAt, Ranges
 from dynafs.background.repair.cold_rows import load_rows
 from dynafs.background.repair.record_comparison import differing_keys
-from dynafs.jobs.job import Job
-from dynafs.jobs.progress import Progress
-from dynafs.jobs.tasks import gather_bounded
-from dynafs.jobs.window import Window
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Store
-from dynafs.ring import LEAF_COUNT, file_hash, leaf_of, leaves_per_partition
-from dynafs.ring.view import RingView
-from dynafs.storage.index.merkle import RECORDS
-from dynafs.wire.features import DURABLE_TREES
-from dynafs.wire.messages.ring import AskStatus
-from dynafs.wire.messages.trees import LEAVES_MAX, CompareTrees
-from dynafs.wire.records import record_digest
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.jobs.progress import Progress
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.cluster.jobs.window import Window
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.ring import LEAF_COUNT, file_hash, leaf_of, leaves_per_partition
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.features import DURABLE_TREES
+from dynafs.core.wire.messages.ring import AskStatus
+from dynafs.core.wire.messages.trees import LEAVES_MAX, CompareTrees
+from dynafs.core.wire.records import record_digest
+from dynafs.local.ports import Store
+from dynafs.local.storage.index.merkle import RECORDS
 
 #: Keys that are worked on together, and records per page of a scan.
 PAGE_RECORDS = 512

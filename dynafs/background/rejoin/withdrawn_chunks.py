@@ -9,12 +9,12 @@ from contextlib import suppress
 from functools import partial
 
 from dynafs.background.repair.cold_rows import load_rows
-from dynafs.contents.files import FileReader
-from dynafs.contents.references import all_chunk_ids
+from dynafs.core.files import Version
+from dynafs.core.ring.view import RingView
 from dynafs.errors import DynafsError
-from dynafs.files import Version
-from dynafs.ports import Store
-from dynafs.ring.view import RingView
+from dynafs.local.ports import Store
+from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.references import all_chunk_ids
 
 
 async def unlist_chunks(store: Store, files: FileReader, view: RingView, key: bytes, version: Version) -> None:

@@ -29,19 +29,19 @@ from dynafs.background.rejoin.unconfirmed_records import UnconfirmedRecords
 from dynafs.background.repair.cold_rows import load_rows
 from dynafs.background.repair.record_comparison import differing_keys
 from dynafs.background.repair.rescue import RescueGuard
+from dynafs.cluster.membership import DiskHistory
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.files.history.upkeep import is_reapable, may_be_deleted
+from dynafs.core.files.version import Record, Version
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.messages.records import ReadRecord
+from dynafs.core.wire.messages.ring import AskStatus, NodeStatus
+from dynafs.core.wire.records import decode_record, encode_record, record_digest
 from dynafs.errors import ReplicaIncomplete, StoreCorrupt
-from dynafs.files.history.upkeep import is_reapable, may_be_deleted
-from dynafs.files.version import Record, Version
-from dynafs.membership import DiskHistory
-from dynafs.membership.cluster import Cluster
-from dynafs.observe.events import get_logger
-from dynafs.ports import Clock, Store
-from dynafs.ring import file_hash
-from dynafs.ring.view import RingView
-from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages.records import ReadRecord
-from dynafs.wire.messages.ring import AskStatus, NodeStatus
-from dynafs.wire.records import decode_record, encode_record, record_digest
+from dynafs.local.observe.events import get_logger
+from dynafs.local.ports import Clock, Store
+from dynafs.local.storage.index.stored import stored_record
 
 log = get_logger()
 

@@ -15,8 +15,8 @@ position would cost every write, and older versions would not maintain it.
 import struct
 from collections.abc import AsyncIterator, Callable, Iterable
 
-from dynafs.jobs.job import Job
-from dynafs.ports import Store, StoredChunk
+from dynafs.cluster.jobs.job import Job
+from dynafs.local.ports import Store, StoredChunk
 
 #: Rows per page of the index.
 PAGE_CHUNKS = 1024

@@ -3,8 +3,8 @@
 import asyncio
 from collections.abc import Callable
 
+from dynafs.cluster.jobs.job import Job
 from dynafs.errors import StoreFailed
-from dynafs.jobs.job import Job
 
 POLL_S = 0.1
 

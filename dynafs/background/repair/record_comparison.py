@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 import msgspec
 
-from dynafs.membership.cluster import Cluster
-from dynafs.wire.messages.trees import CompareRecords
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.wire.messages.trees import CompareRecords
 
 
 async def differing_keys(cluster: Cluster, node: str, digests: Sequence[tuple[bytes, bytes]]) -> list[bytes]:

@@ -22,14 +22,14 @@ Tested by the scenarios in `sim.scenarios.former_members`, and with real nodes i
 import asyncio
 import shlex
 
+from dynafs.cluster.membership import DiskHistory, RingConsensus, RingRegister
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.lost_writes import LostWrites
+from dynafs.core.ring.transition import RingState
 from dynafs.errors import StoreError
-from dynafs.membership import DiskHistory, RingConsensus, RingRegister
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.lost_writes import LostWrites
-from dynafs.observe.events import get_logger
-from dynafs.observe.failures import LASTING, count_failure, end_failures
-from dynafs.ports import Store
-from dynafs.ring.transition import RingState
+from dynafs.local.observe.events import get_logger
+from dynafs.local.observe.failures import LASTING, count_failure, end_failures
+from dynafs.local.ports import Store
 
 log = get_logger()
 

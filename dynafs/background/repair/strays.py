@@ -10,8 +10,8 @@ from collections.abc import Awaitable, Callable, Iterable
 
 from dynafs.api.operating.jobs import JobStatus
 from dynafs.background.repair.cold_rows import load_rows
-from dynafs.ports import Clock, Store
-from dynafs.wire.messages.ring import OldCopies
+from dynafs.core.wire.messages.ring import OldCopies
+from dynafs.local.ports import Clock, Store
 
 #: Time without a dropped copy after which handoff counts as done.
 QUIET_S = 3.0

@@ -12,28 +12,28 @@ from functools import partial
 from typing import Any, NamedTuple, TypeVar, cast
 
 from dynafs.background.repair.cold_rows import load_rows
-from dynafs.coordinator.chunk_reads import ChunkBytes
-from dynafs.coordinator.chunks import ReplicatedChunks
-from dynafs.coordinator.copies import repair_chunk, repair_pieces
+from dynafs.cluster.coordinator.chunk_reads import ChunkBytes
+from dynafs.cluster.coordinator.chunks import ReplicatedChunks
+from dynafs.cluster.coordinator.copies import repair_chunk, repair_pieces
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.jobs.window import Window
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.replica.absence_gate import check_in
+from dynafs.cluster.replica.gains import check_gain
+from dynafs.cluster.replica.references import REFERENCES_MAX
+from dynafs.core.files.manifest import CHUNK_ID_SIZE_BYTES
+from dynafs.core.files.policy import CHUNK_SIZE_BYTES_MAX
+from dynafs.core.ring.fragments import Place
+from dynafs.core.ring.names import excerpt
+from dynafs.core.wire.messages.bulk import reply_rows
+from dynafs.core.wire.messages.chunks import ReadChunk, StoreChunk
+from dynafs.core.wire.messages.records import ReadRecord
+from dynafs.core.wire.messages.references import FindReferences
 from dynafs.errors import DynafsError, RemoteProtocolError, RequestInvalid, StoreError, StoreFull
-from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES
-from dynafs.files.policy import CHUNK_SIZE_BYTES_MAX
-from dynafs.jobs.job import Job
-from dynafs.jobs.window import Window
-from dynafs.membership.cluster import Cluster
-from dynafs.observe import metrics
-from dynafs.observe.events import get_logger
-from dynafs.ports import Reference, Store
-from dynafs.ports.rows import GUESSED_MS
-from dynafs.replica.absence_gate import check_in
-from dynafs.replica.gains import check_gain
-from dynafs.replica.references import REFERENCES_MAX
-from dynafs.ring.fragments import Place
-from dynafs.ring.names import excerpt
-from dynafs.wire.messages.bulk import reply_rows
-from dynafs.wire.messages.chunks import ReadChunk, StoreChunk
-from dynafs.wire.messages.records import ReadRecord
-from dynafs.wire.messages.references import FindReferences
+from dynafs.local.observe import metrics
+from dynafs.local.observe.events import get_logger
+from dynafs.local.ports import Reference, Store
+from dynafs.local.ports.rows import GUESSED_MS
 
 log = get_logger()
 

@@ -13,12 +13,12 @@ from typing import NamedTuple
 
 import msgspec
 
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.messages.bulk import ROWS_MAX
+from dynafs.core.wire.messages.references import FindUploads
 from dynafs.errors import DynafsError
-from dynafs.jobs.job import Job
-from dynafs.membership.cluster import Cluster
-from dynafs.ring import file_hash
-from dynafs.wire.messages.bulk import ROWS_MAX
-from dynafs.wire.messages.references import FindUploads
 
 #: (key of the file, upload id)
 Upload = tuple[bytes, bytes]

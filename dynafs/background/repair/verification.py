@@ -12,12 +12,12 @@ Tested by the scenarios in `sim.scenarios.removals`, and with real nodes in `tes
 
 from contextlib import suppress
 
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.ring.fragments import Place, is_fragment
+from dynafs.core.wire.messages.chunks import ChunkStates, ReadChunk, StatChunks
+from dynafs.core.wire.messages.replies import states_of
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import PeerTimeout
-from dynafs.membership.cluster import Cluster
-from dynafs.ring.fragments import Place, is_fragment
-from dynafs.wire.messages.chunks import ChunkStates, ReadChunk, StatChunks
-from dynafs.wire.messages.replies import states_of
-from dynafs.wire.segments import chunk_id_of
 
 #: Request timeouts that a node gets to read one piece.
 READ_DEADLINES = 10

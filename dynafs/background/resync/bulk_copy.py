@@ -14,12 +14,12 @@ from typing import NamedTuple
 
 from dynafs.background.anti_entropy.tree_comparison import TreeReader
 from dynafs.background.resync.record_stream import SCANNED_SHARE_MIN, OnReply, RecordStream, leaf_bits
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.core.ring import LEAF_COUNT, leaves_per_partition
+from dynafs.core.wire.messages.records import PulledRecords
+from dynafs.core.wire.messages.trees import LEAVES_MAX
 from dynafs.errors import DynafsError, RingChanged
-from dynafs.jobs.job import Job
-from dynafs.jobs.tasks import gather_bounded
-from dynafs.ring import LEAF_COUNT, leaves_per_partition
-from dynafs.wire.messages.records import PulledRecords
-from dynafs.wire.messages.trees import LEAVES_MAX
 
 #: Peers that send records at the same time.
 SOURCES_MAX = 3

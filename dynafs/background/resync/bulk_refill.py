@@ -17,12 +17,12 @@ from dynafs.background.repair.transfer import Merge, Transfers
 from dynafs.background.resync.bulk_copy import BulkCopy
 from dynafs.background.resync.record_stream import RecordStream
 from dynafs.background.resync.tree_pull import TreePull
+from dynafs.cluster.jobs.job import UNLIMITED, Job, JobRegistry
+from dynafs.cluster.membership import DiskHistory
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.wire.messages.trees import TREE_KINDS
 from dynafs.errors import RingChanged
-from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
-from dynafs.membership import DiskHistory
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Store
-from dynafs.wire.messages.trees import TREE_KINDS
+from dynafs.local.ports import Store
 
 #: Not empty from a loss until a run has ended.
 DUE_FACT = "refill_due"

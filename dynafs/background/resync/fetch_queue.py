@@ -26,18 +26,18 @@ from typing import NamedTuple
 
 from dynafs.background.repair.cold_rows import load_rows
 from dynafs.background.repair.disk_order import BATCH_ROWS
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.cluster.jobs.window import BATCHES_MAX, Window
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.replica.references import PAGE_CHUNKS
+from dynafs.core.files.policy import CHUNK_SIZE_BYTES_MAX
+from dynafs.core.ring.fragments import Place
+from dynafs.core.wire.messages.bulk import ROWS_MAX
+from dynafs.core.wire.messages.chunks import NOWHERE, LocateChunks, PieceRange, PrefetchChunks
 from dynafs.errors import DynafsError, RingChanged, StoreError
-from dynafs.files.policy import CHUNK_SIZE_BYTES_MAX
-from dynafs.jobs.job import Job
-from dynafs.jobs.tasks import gather_bounded
-from dynafs.jobs.window import BATCHES_MAX, Window
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Store
-from dynafs.ports.sorter import Sorter
-from dynafs.replica.references import PAGE_CHUNKS
-from dynafs.ring.fragments import Place
-from dynafs.wire.messages.bulk import ROWS_MAX
-from dynafs.wire.messages.chunks import NOWHERE, LocateChunks, PieceRange, PrefetchChunks
+from dynafs.local.ports import Store
+from dynafs.local.ports.sorter import Sorter
 
 #: In each such interval, up to PAGE_CHUNKS pieces are fetched directly instead of being queued.
 DIRECT_INTERVAL_S = 5.0

@@ -26,22 +26,22 @@ from typing import NamedTuple
 
 from dynafs.background.repair.transfer import OfferedChunk, Transfers, offered_chunks
 from dynafs.background.resync.fetch_queue import FetchQueue, Wanted
-from dynafs.coordinator.chunk_reads import ChunkBytes, HedgedChunkRead
+from dynafs.cluster.coordinator.chunk_reads import ChunkBytes, HedgedChunkRead
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.cluster.jobs.window import BATCHES_MAX, Move
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.replica.fragments import END
+from dynafs.cluster.replica.references import PAGE_CHUNKS
+from dynafs.core.files.manifest import split_ids
+from dynafs.core.ring import leaves_per_partition
+from dynafs.core.ring.fragments import DATA_SLOTS, SLOTS, Place, fragment_id, slot_of, stripe_of
+from dynafs.core.wire.erasure import encode
+from dynafs.core.wire.messages.chunks import ReadChunk
+from dynafs.core.wire.messages.fragments import ListedFragments, ListFragments
 from dynafs.errors import ChunkMismatch, ChunkUnavailable, DynafsError, PeerError, RemoteProtocolError, RingChanged
-from dynafs.files.manifest import split_ids
-from dynafs.jobs.job import Job
-from dynafs.jobs.tasks import gather_bounded
-from dynafs.jobs.window import BATCHES_MAX, Move
-from dynafs.membership.cluster import Cluster
-from dynafs.observe import metrics
-from dynafs.ports import Store
-from dynafs.replica.fragments import END
-from dynafs.replica.references import PAGE_CHUNKS
-from dynafs.ring import leaves_per_partition
-from dynafs.ring.fragments import DATA_SLOTS, SLOTS, Place, fragment_id, slot_of, stripe_of
-from dynafs.wire.erasure import encode
-from dynafs.wire.messages.chunks import ReadChunk
-from dynafs.wire.messages.fragments import ListedFragments, ListFragments
+from dynafs.local.observe import metrics
+from dynafs.local.ports import Store
 
 #: Neighbouring partitions that are listed together.
 RUN_PARTITIONS = 16

@@ -18,12 +18,12 @@ once, which does most of the work, and reports that it is refilling until a fill
 from dynafs.background.repair.transfer import Transfers
 from dynafs.background.resync.fill import Fill
 from dynafs.background.scrub.job import Scrubber
+from dynafs.cluster.jobs.job import UNLIMITED, Job, JobRegistry
+from dynafs.cluster.membership import DiskHistory
+from dynafs.cluster.membership.cluster import Cluster
 from dynafs.config import HealingSettings
 from dynafs.errors import RingChanged
-from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
-from dynafs.membership import DiskHistory
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Store
+from dynafs.local.ports import Store
 
 #: The id (generation) of the data directory whose fragments were last refilled.
 REFILLED_FACT = "fragments_refilled"

@@ -18,18 +18,18 @@ from functools import partial
 import msgspec
 
 from dynafs.background.repair.transfer import Merge, merge_pulled
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.jobs.tasks import note_failure
+from dynafs.cluster.jobs.window import Window
+from dynafs.cluster.membership import DiskHistory
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.replica.absence_gate import check_in
+from dynafs.core.ring import LEAF_COUNT, file_hash, leaf_of, leaves_per_partition
+from dynafs.core.wire.messages.bulk import reply_rows
+from dynafs.core.wire.messages.records import PulledRecords, PullRecords
 from dynafs.errors import DynafsError, RequestInvalid
-from dynafs.jobs.job import Job
-from dynafs.jobs.tasks import note_failure
-from dynafs.jobs.window import Window
-from dynafs.membership import DiskHistory
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Answer, RecordScan, Store
-from dynafs.replica.absence_gate import check_in
-from dynafs.ring import LEAF_COUNT, file_hash, leaf_of, leaves_per_partition
-from dynafs.storage.index.scans import PAGE_SIZE_BYTES_MAX
-from dynafs.wire.messages.bulk import reply_rows
-from dynafs.wire.messages.records import PulledRecords, PullRecords
+from dynafs.local.ports import Answer, RecordScan, Store
+from dynafs.local.storage.index.scans import PAGE_SIZE_BYTES_MAX
 
 #: Records that a peer looks at for one request. Fewer while clients are slow.
 PAGE_RECORDS = 2048

@@ -35,18 +35,18 @@ from dynafs.background.anti_entropy.tree_comparison import TreeReader
 from dynafs.background.rejoin.zombies import ZombieSweep
 from dynafs.background.resync.bulk_refill import BulkRefill
 from dynafs.background.resync.record_stream import leaf_bits, partition_bits
+from dynafs.cluster.membership import DiskHistory, RingConsensus
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.founding import Founding
+from dynafs.cluster.membership.lost_writes import LostWrites
+from dynafs.core.ring import leaves_per_partition
+from dynafs.core.wire.messages.operations import DropBuckets
+from dynafs.core.wire.messages.records import PulledRecords, PullRecords
 from dynafs.errors import DynafsError, ReplicaIncomplete, failure_code
-from dynafs.membership import DiskHistory, RingConsensus
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.founding import Founding
-from dynafs.membership.lost_writes import LostWrites
-from dynafs.observe.events import get_logger
-from dynafs.observe.supervision import cancel_and_wait, supervised
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports.unset import unset
-from dynafs.ring import leaves_per_partition
-from dynafs.wire.messages.operations import DropBuckets
-from dynafs.wire.messages.records import PulledRecords, PullRecords
+from dynafs.local.observe.events import get_logger
+from dynafs.local.observe.supervision import cancel_and_wait, supervised
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports.unset import unset
 
 log = get_logger()
 

@@ -22,16 +22,16 @@ from dynafs.background.repair.transfer import Merge, OfferedChunk, Transfers, of
 from dynafs.background.resync.bulk_copy import BulkCopy
 from dynafs.background.resync.fetch_queue import FetchQueue, Wanted
 from dynafs.background.resync.record_stream import RecordStream
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.cluster.jobs.window import Move
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.replica.references import PAGE_CHUNKS
+from dynafs.core.ring.fragments import Place
+from dynafs.core.wire.messages.records import PulledRecords
+from dynafs.core.wire.records import record_digest
 from dynafs.errors import ChunkMissing, DynafsError, Promised, RingChanged
-from dynafs.jobs.job import Job
-from dynafs.jobs.tasks import gather_bounded
-from dynafs.jobs.window import Move
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Store
-from dynafs.replica.references import PAGE_CHUNKS
-from dynafs.ring.fragments import Place
-from dynafs.wire.messages.records import PulledRecords
-from dynafs.wire.records import record_digest
+from dynafs.local.ports import Store
 
 #: If about this many records are missing, and more than are here, they are streamed.
 STREAMED_MIN = 1000

@@ -11,17 +11,17 @@ from typing import NamedTuple
 
 import msgspec
 
-from dynafs.contents.references import may_be_coded
-from dynafs.coordinator.stripes.presence import Presence
+from dynafs.cluster.coordinator.stripes.presence import Presence
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.jobs.window import Move, Window
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.files import Version
+from dynafs.core.files.name import file_key
+from dynafs.core.ring.fragments import Place
+from dynafs.core.wire.messages.references import ConfirmUploads
+from dynafs.core.wire.messages.replies import states_of
 from dynafs.errors import DynafsError
-from dynafs.files import Version
-from dynafs.files.name import file_key
-from dynafs.jobs.job import Job
-from dynafs.jobs.window import Move, Window
-from dynafs.membership.cluster import Cluster
-from dynafs.ring.fragments import Place
-from dynafs.wire.messages.references import ConfirmUploads
-from dynafs.wire.messages.replies import states_of
+from dynafs.objects.contents.references import may_be_coded
 
 #: References per request. Their owner serves no client while it looks them up.
 PAGE_REFERENCES = 128

@@ -10,8 +10,8 @@ import msgspec
 
 from dynafs.background.scrub.job import Cursor
 from dynafs.background.scrub.record_walk import WalkPosition
-from dynafs.jobs.logbook import Entry
-from dynafs.ports import Store
+from dynafs.cluster.jobs.logbook import Entry
+from dynafs.local.ports import Store
 
 T = TypeVar("T")
 

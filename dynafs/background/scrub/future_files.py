@@ -11,15 +11,15 @@ from contextlib import suppress
 
 import msgspec
 
-from dynafs.causality.stamp import hybrid_time
+from dynafs.cluster.membership.clock_jumps import JUMP_MS_MAX
+from dynafs.cluster.membership.peer_clocks import PeerClocks
+from dynafs.cluster.replica.stamps import StampSource
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.core.files.name import SYSTEM_BUCKETS, FileName
 from dynafs.errors import StoreCorrupt
-from dynafs.files.name import SYSTEM_BUCKETS, FileName
-from dynafs.membership.clock_jumps import JUMP_MS_MAX
-from dynafs.membership.peer_clocks import PeerClocks
-from dynafs.observe.failures import sendable
-from dynafs.ports import Clock, Store
-from dynafs.replica.stamps import StampSource
-from dynafs.storage.index.stored import stored_record
+from dynafs.local.observe.failures import sendable
+from dynafs.local.ports import Clock, Store
+from dynafs.local.storage.index.stored import stored_record
 
 FUTURE_FACT = "future_files"
 

@@ -19,24 +19,24 @@ from collections.abc import AsyncIterator
 from contextlib import suppress
 
 from dynafs.background.repair.record_comparison import differing_keys
-from dynafs.catalog.buckets import Buckets
-from dynafs.catalog.listing import ListingReader
-from dynafs.coordinator.commit import Committer
-from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.cluster.coordinator.commit import Committer
+from dynafs.cluster.coordinator.records import ReplicatedRecords
+from dynafs.cluster.jobs.job import Job, JobRegistry
+from dynafs.cluster.membership import DiskHistory
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.replica.forked_heads import ForkedHeads
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.history.fields import History
+from dynafs.core.files.history.recount import Tally
+from dynafs.core.files.name import ROWS_PREFIX, rows_bucket
+from dynafs.core.files.versioning import versioning_of
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.messages.records import StoreRecord
+from dynafs.core.wire.records import record_digest
 from dynafs.errors import DynafsError, NotFound, Overloaded, PreconditionFailed
-from dynafs.files import FileName, Version
-from dynafs.files.history.fields import History
-from dynafs.files.history.recount import Tally
-from dynafs.files.name import ROWS_PREFIX, rows_bucket
-from dynafs.files.versioning import versioning_of
-from dynafs.jobs.job import Job, JobRegistry
-from dynafs.membership import DiskHistory
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Store
-from dynafs.replica.forked_heads import ForkedHeads
-from dynafs.ring import file_hash
-from dynafs.wire.messages.records import StoreRecord
-from dynafs.wire.records import record_digest
+from dynafs.local.ports import Store
+from dynafs.objects.catalog.buckets import Buckets
+from dynafs.objects.catalog.listing import ListingReader
 
 PAGE_ROWS = 1000
 #: How often a file is recounted in one run if clients keep changing it.

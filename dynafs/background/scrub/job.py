@@ -25,12 +25,12 @@ import msgspec
 from dynafs.background.compaction.segment_usage import segment_usage
 from dynafs.background.garbage_collection.accepted_losses import is_accepted
 from dynafs.background.repair.disk_order import DiskOrder
-from dynafs.coordinator.chunks import ReplicatedChunks
+from dynafs.cluster.coordinator.chunks import ReplicatedChunks
+from dynafs.cluster.jobs.job import UNLIMITED, Job, JobRegistry
 from dynafs.errors import ChunkCorrupt, ChunkMissing, DynafsError
-from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
-from dynafs.observe import metrics
-from dynafs.observe.events import get_logger
-from dynafs.ports import Store, StoredChunk
+from dynafs.local.observe import metrics
+from dynafs.local.observe.events import get_logger
+from dynafs.local.ports import Store, StoredChunk
 
 log = get_logger()
 

@@ -40,28 +40,28 @@ from dynafs.background.scrub.bulk_confirmation import BulkConfirmation
 from dynafs.background.scrub.future_files import FutureFiles
 from dynafs.background.scrub.histories import HistoryRepair
 from dynafs.background.scrub.shortlist import KEYS_MAX, Shortlist
-from dynafs.causality.stamp import hybrid_time
-from dynafs.contents.files import FileReader
-from dynafs.contents.references import all_chunk_ids, by_owner, may_be_coded
-from dynafs.coordinator.stripes.presence import ask_holders
+from dynafs.cluster.coordinator.stripes.presence import ask_holders
+from dynafs.cluster.jobs.job import UNLIMITED, Job, JobRegistry
+from dynafs.cluster.jobs.logbook import Entry
+from dynafs.cluster.jobs.schedule import SOON_S_MAX
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.cluster.jobs.window import Move, Window
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.core.files import Version
+from dynafs.core.files.name import file_key
+from dynafs.core.ring import LEAF_COUNT, file_hash, leaves_per_partition
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.messages.chunks import StoreChunk
+from dynafs.core.wire.messages.references import ConfirmReferences
+from dynafs.core.wire.messages.replies import states_of
+from dynafs.core.wire.records import check_record, may_need_upkeep
 from dynafs.errors import DynafsError, StoreCorrupt
-from dynafs.files import Version
-from dynafs.files.name import file_key
-from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
-from dynafs.jobs.logbook import Entry
-from dynafs.jobs.schedule import SOON_S_MAX
-from dynafs.jobs.tasks import gather_bounded
-from dynafs.jobs.window import Move, Window
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import Clock, Store
-from dynafs.ring import LEAF_COUNT, file_hash, leaves_per_partition
-from dynafs.ring.view import RingView
-from dynafs.storage.index.merkle import RECORDS
-from dynafs.storage.index.stored import decode_stored, stored_record
-from dynafs.wire.messages.chunks import StoreChunk
-from dynafs.wire.messages.references import ConfirmReferences
-from dynafs.wire.messages.replies import states_of
-from dynafs.wire.records import check_record, may_need_upkeep
+from dynafs.local.ports import Clock, Store
+from dynafs.local.storage.index.merkle import RECORDS
+from dynafs.local.storage.index.stored import decode_stored, stored_record
+from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.references import all_chunk_ids, by_owner, may_be_coded
 
 #: Records that are visited together.
 PAGE_RECORDS = 128

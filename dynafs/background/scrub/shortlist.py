@@ -15,7 +15,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from dynafs.ports import Clock, Store
+from dynafs.local.ports import Clock, Store
 
 #: With more keys there is no list.
 KEYS_MAX = 1024

@@ -6,7 +6,7 @@ import typer
 
 from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import err
-from dynafs.files.notifications import CREATED, REMOVED
+from dynafs.core.files.notifications import CREATED, REMOVED
 
 #: As in mc.
 _SHORT_NAMES = {"put": CREATED, "delete": REMOVED}

@@ -4,7 +4,6 @@ from typing import Annotated
 
 import typer
 
-from dynafs.access.targets import target_of_arn
 from dynafs.api.notifications import Notifications
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.events.options import (
@@ -18,8 +17,9 @@ from dynafs.cli.events.options import (
 from dynafs.cli.options import shared_options
 from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import err, out
+from dynafs.core.access.targets import target_of_arn
+from dynafs.core.files.notifications import NotificationRule, Rules, with_literal_stars
 from dynafs.errors import NotFound
-from dynafs.files.notifications import NotificationRule, Rules, with_literal_stars
 
 notify_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
 TargetArgument = Annotated[

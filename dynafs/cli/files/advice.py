@@ -17,8 +17,8 @@ from dynafs.cli.targets import is_url
 from dynafs.cli.terminal import shell_line
 from dynafs.client import DynafsClient
 from dynafs.client.portable import IS_WINDOWS
+from dynafs.core.files.name import BUCKET_PATTERN
 from dynafs.errors import DynafsError, NotFound, ServerRefused
-from dynafs.files.name import BUCKET_PATTERN
 
 _PURPOSES = {"put": "to upload", "get": "to download", "cp": "to copy within the cluster"}
 

@@ -13,9 +13,9 @@ from dynafs.cli.terminal import item_bar, out, print_json, transfer_bar
 from dynafs.client import DynafsClient
 from dynafs.client.listed_deletes import ListedDeletes
 from dynafs.client.requests.retries import asks_for_patience, for_each
+from dynafs.core.files import FileName
 from dynafs.errors import DynafsError, PreconditionFailed, ServerRefused, ServerUnreachable, TargetChanged
 from dynafs.errors.counts import counted
-from dynafs.files import FileName
 
 FILES_AT_ONCE = 8
 

@@ -14,9 +14,9 @@ from dynafs.cli.files.local_tree import LocalFile
 from dynafs.client import DynafsClient
 from dynafs.client.digest import etag_of_file
 from dynafs.client.requests.retries import asks_for_patience, for_each, with_retries
+from dynafs.core.files.policy import CHUNK_SIZE_BYTES_MIN, BucketPolicy
+from dynafs.core.files.version import ETAG_DIGEST
 from dynafs.errors import ServerRefused
-from dynafs.files.policy import CHUNK_SIZE_BYTES_MIN, BucketPolicy
-from dynafs.files.version import ETAG_DIGEST
 
 #: Local files that are read at the same time.
 READS_AT_ONCE = 4

@@ -17,7 +17,7 @@ from dynafs.cli.output import EXIT_USAGE, fail, split_target
 from dynafs.cli.targets import as_destination, without_scheme
 from dynafs.client import DynafsClient
 from dynafs.client.requests.retries import asks_for_patience, with_retries
-from dynafs.files import FileName
+from dynafs.core.files import FileName
 
 _Act = Callable[[DynafsClient, FileName, FileName], Awaitable[object]]
 

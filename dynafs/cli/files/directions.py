@@ -35,9 +35,9 @@ from dynafs.client.destination import draft_name, synced_draft
 from dynafs.client.durability import SYNCS_AT_ONCE, sync_names
 from dynafs.client.requests.retries import asks_for_patience, with_retries
 from dynafs.config.path_checks import is_dir
+from dynafs.core.files import FileName
+from dynafs.core.files.policy import BucketPolicy
 from dynafs.errors import NotFound, ServerRefused, TargetChanged
-from dynafs.files import FileName
-from dynafs.files.policy import BucketPolicy
 
 #: Stands for the policy of a bucket that its first file creates. Its quorums do not matter here.
 _NEW_BUCKET = BucketPolicy(r=1, w=1)

@@ -21,9 +21,9 @@ from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.client.folders import stream_permitted
+from dynafs.core.files import FileName
+from dynafs.core.files.name import check_bucket
 from dynafs.errors import NotFound
-from dynafs.files import FileName
-from dynafs.files.name import check_bucket
 
 #: How often a command shows how many files it has listed.
 SHOWN_EVERY_FILES = 10_000

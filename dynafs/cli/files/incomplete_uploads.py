@@ -16,8 +16,8 @@ from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, counted, error_
 from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
+from dynafs.core.files.name import check_bucket
 from dynafs.errors import Forbidden, NotFound, ServerRefused
-from dynafs.files.name import check_bucket
 
 OlderThanOption = Annotated[
     int | None,

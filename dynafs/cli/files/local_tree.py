@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from dynafs.client.portable import HAS_CHANGE_TIME, IS_WINDOWS, folded, folds_names, is_file_name
 from dynafs.config.path_checks import exists, is_dir, is_symlink, lexists
-from dynafs.files.name import folders_of
+from dynafs.core.files.name import folders_of
 
 #: Of each part of a path, on Linux.
 NAME_SIZE_BYTES_MAX = 255

@@ -17,9 +17,9 @@ from dynafs.cli.files.bulk import Outcome, Progress, Step, run_steps
 from dynafs.cli.history.options import Gaps, unavailable_lines
 from dynafs.cli.output import EXIT_USAGE, complain, exit_code, human_size, message_of
 from dynafs.cli.terminal import err, out, print_json
+from dynafs.core.files.name import folders_of
 from dynafs.errors import DynafsError
 from dynafs.errors.counts import counted
-from dynafs.files.name import folders_of
 
 
 class Wish(NamedTuple):

@@ -10,9 +10,9 @@ from dynafs.cli.files.advice import followed_by
 from dynafs.cli.targets import without_scheme
 from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
+from dynafs.core.files.name import BUCKET_PATTERN, NOT_FOR_S3, S3_BUCKET_PATTERN
 from dynafs.errors import DynafsError
 from dynafs.errors.spelling import COMPARED_MAX, did_you_mean
-from dynafs.files.name import BUCKET_PATTERN, NOT_FOR_S3, S3_BUCKET_PATTERN
 
 WAIT_S = 3.0
 

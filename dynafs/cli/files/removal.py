@@ -27,9 +27,9 @@ from dynafs.client.emptying import in_batches
 from dynafs.client.listed_deletes import ListedDeletes
 from dynafs.client.requests.retries import asks_for_patience
 from dynafs.client.terms import write_terms
+from dynafs.core.files import FileName
+from dynafs.core.files.conditions import names_etag, unmarked
 from dynafs.errors import PreconditionFailed, TargetChanged
-from dynafs.files import FileName
-from dynafs.files.conditions import names_etag, unmarked
 
 
 @connected

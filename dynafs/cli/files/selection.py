@@ -11,9 +11,9 @@ from dynafs.cli.output import EXIT_REFUSED
 from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
 from dynafs.client.cutoff import Cutoff
+from dynafs.core.files import FileName
 from dynafs.errors import NotFound
 from dynafs.errors.counts import counted
-from dynafs.files import FileName
 
 T = TypeVar("T")
 

@@ -5,7 +5,6 @@ from typing import Annotated
 import typer
 from msgspec.structs import replace
 
-from dynafs.access.signed_url import LIFETIME_S_MAX
 from dynafs.api.keys import SignedUrl, UrlToSign
 from dynafs.cli.arguments import parse_duration_s
 from dynafs.cli.connection import Connection, connected
@@ -15,6 +14,7 @@ from dynafs.cli.output import EXIT_USAGE, fail, split_target
 from dynafs.cli.targets import FileArgument
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
+from dynafs.core.access.signed_url import LIFETIME_S_MAX
 from dynafs.errors import NotFound, ServerRefused
 
 

@@ -29,7 +29,7 @@ from dynafs.client.destination import local_path, open_destination
 from dynafs.client.part_upload import PART_SIZE_BYTES
 from dynafs.config.path_checks import is_dir
 from dynafs.config.user_files import expand_home
-from dynafs.files.content_type import guess_content_type
+from dynafs.core.files.content_type import guess_content_type
 
 STANDARD_INPUT = ("-", "/dev/stdin")
 

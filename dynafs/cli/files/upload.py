@@ -17,8 +17,8 @@ from dynafs.api.files import StoredFile
 from dynafs.client import DynafsClient, part_upload
 from dynafs.client.requests.retries import attempt, may_pass, with_retries
 from dynafs.config.user_files import user_path
+from dynafs.core.files.content_type import guess_content_type
 from dynafs.errors import DynafsError, OutcomeUnknown, ServerRefused
-from dynafs.files.content_type import guess_content_type
 
 #: Nodes delete what is left of an upload after this time.
 LIFETIME_S = 7 * 24 * 3600

@@ -4,13 +4,13 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 
-from dynafs.access import AccessKey
-from dynafs.access.policy.lock_admins import is_lock_admin, is_operator, key_warning, owner_warning, policy_warning
-from dynafs.access.policy.statements import Policy
 from dynafs.api.keys import Key
 from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
 from dynafs.client.versions import now_ms
+from dynafs.core.access import AccessKey
+from dynafs.core.access.policy.lock_admins import is_lock_admin, is_operator, key_warning, owner_warning, policy_warning
+from dynafs.core.access.policy.statements import Policy
 from dynafs.errors import DynafsError
 
 TIMEOUT_S = 30.0

@@ -16,7 +16,7 @@ from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import out, print_json
 from dynafs.client import DynafsClient
 from dynafs.client.versions import now_ms
-from dynafs.files.history.ids import NULL_ID
+from dynafs.core.files.history.ids import NULL_ID
 
 FileArgument = Annotated[str, path_argument("An object in a bucket with Object Lock.")]
 

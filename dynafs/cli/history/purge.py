@@ -16,11 +16,11 @@ from dynafs.client import DynafsClient
 from dynafs.client.cutoff import Cutoff
 from dynafs.client.emptying import Purger, histories, in_batches
 from dynafs.client.folders import stream_permitted
+from dynafs.core.files import FileName
+from dynafs.core.files.history.ids import check_version_id
+from dynafs.core.files.name import check_bucket
 from dynafs.errors import DynafsError, NotFound
 from dynafs.errors.counts import counted
-from dynafs.files import FileName
-from dynafs.files.history.ids import check_version_id
-from dynafs.files.name import check_bucket
 
 #: The versions of each file, newest first.
 Histories = Selection[list[VersionEntry]]

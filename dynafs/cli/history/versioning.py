@@ -17,9 +17,9 @@ from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, usage_err
 from dynafs.cli.rule_review import DryRunOption, NowOption, Review
 from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import out
-from dynafs.files.keep_rule import KEEP_RULE_ID
-from dynafs.files.lifecycle import LifecycleRule
-from dynafs.files.versioning import DefaultRetention, RetentionMode
+from dynafs.core.files.keep_rule import KEEP_RULE_ID
+from dynafs.core.files.lifecycle import LifecycleRule
+from dynafs.core.files.versioning import DefaultRetention, RetentionMode
 
 _STATUS: dict[str | None, Literal["enabled", "suspended"] | UnsetType] = {
     "on": "enabled",

@@ -15,8 +15,8 @@ from dynafs.cli.nodes.commands import config_app
 from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.cli.terminal import out
 from dynafs.config.endpoint import MANAGED_FOLDER
+from dynafs.core.ring.names import excerpt
 from dynafs.errors.names import name_list
-from dynafs.ring.names import excerpt
 
 
 @config_app.command()

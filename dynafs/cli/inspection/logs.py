@@ -14,8 +14,8 @@ from dynafs.cli.connection import Connection, connected
 from dynafs.cli.inspection.nodes import NodeOption, exit_if_incomplete
 from dynafs.cli.output import usage_errors
 from dynafs.cli.terminal import err, out
+from dynafs.core.ring.names import excerpt
 from dynafs.errors.counts import counted
-from dynafs.ring.names import excerpt
 
 _WORD = re.compile(r'[^\s"=]+')
 

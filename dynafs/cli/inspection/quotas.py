@@ -11,8 +11,8 @@ from dynafs.api.buckets import Bucket
 from dynafs.cli.output import human_size
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
+from dynafs.core.files.quota import Quota
 from dynafs.errors import DynafsError
-from dynafs.files.quota import Quota
 
 
 class BucketFill(msgspec.Struct):

@@ -6,7 +6,6 @@ from typing import Annotated
 import msgspec
 import typer
 
-from dynafs.access.missing_buckets import NO_BUCKET
 from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.minio.archive import ArchiveInvalid, read_archive
@@ -15,6 +14,7 @@ from dynafs.cli.minio.roles import RoleImport
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import out
 from dynafs.config.user_files import user_path
+from dynafs.core.access.missing_buckets import NO_BUCKET
 
 
 class Report(msgspec.Struct, frozen=True):

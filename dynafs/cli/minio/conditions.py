@@ -6,9 +6,9 @@ a request, no rewriting helps, and the report says so.
 
 from collections.abc import Iterable, Sequence
 
-from dynafs.access.policy import conditions as compiled
-from dynafs.access.policy.condition_keys import normal_key
 from dynafs.cli.minio.statements import Condition, Note, Statement, is_supported
+from dynafs.core.access.policy import conditions as compiled
+from dynafs.core.access.policy.condition_keys import normal_key
 
 #: MinIO negates the result for the whole set of values, Amazon that for each value.
 _SWAPPED = {"ForAnyValue": "ForAllValues", "ForAllValues": "ForAnyValue"}

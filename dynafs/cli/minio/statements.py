@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterable
 from functools import lru_cache
 from typing import Any, NamedTuple
 
-from dynafs.access.policy import parse_policy
-from dynafs.access.policy.action_names import names_like
+from dynafs.core.access.policy import parse_policy
+from dynafs.core.access.policy.action_names import names_like
 from dynafs.errors import PolicyInvalid
 
 ARN = "arn:aws:s3:::"

@@ -4,10 +4,10 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 
-from dynafs.access import Action
 from dynafs.cli.minio.archive import MinioPolicy, MinioStatement, Names, Value
 from dynafs.cli.minio.conditions import with_conditions
 from dynafs.cli.minio.statements import ARN, Condition, Note, Patterns, Statement, expanded, is_supported
+from dynafs.core.access import Action
 
 _ACTIONS = frozenset(one.permission for one in Action if one.permission.startswith("s3:"))
 _BUCKET_ACTIONS = _ACTIONS - {one.permission for one in Action if one.target == "file"}

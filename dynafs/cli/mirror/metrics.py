@@ -4,8 +4,8 @@ from pathlib import Path
 
 from prometheus_client import CollectorRegistry, Gauge, start_http_server, write_to_textfile
 
+from dynafs.core.ring.names import is_address
 from dynafs.errors import RequestInvalid
-from dynafs.ring.names import is_address
 
 
 class MirrorMetrics:

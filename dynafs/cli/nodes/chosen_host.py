@@ -10,13 +10,13 @@ from itertools import chain
 import msgspec
 
 from dynafs.cli.nodes.managed import HOST_FILE, JOIN_FILE, ManagedDirectory
+from dynafs.cluster.membership.stored_ring import read_ring_file
 from dynafs.config import Settings, split_address
 from dynafs.config.addresses import is_unspecified
 from dynafs.config.interfaces import is_own_ip, own_default_ips, own_ips_towards
 from dynafs.config.path_checks import exists
-from dynafs.membership.stored_ring import read_ring_file
-from dynafs.ring.names import is_address
-from dynafs.ring.view import RingView
+from dynafs.core.ring.names import is_address
+from dynafs.core.ring.view import RingView
 
 
 class OwnHost(msgspec.Struct, frozen=True):

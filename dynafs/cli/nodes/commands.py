@@ -12,7 +12,7 @@ from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.config import joined
 from dynafs.config.defaults import MACHINE_NODES_MAX, PORT_OFFSET_MAX
 from dynafs.config.user_files import user_path
-from dynafs.ring.names import COPIES_MAX, excerpt, is_address
+from dynafs.core.ring.names import COPIES_MAX, excerpt, is_address
 from dynafs.system import loading_modules
 
 if TYPE_CHECKING:

@@ -10,14 +10,14 @@ from pathlib import Path
 
 import msgspec
 
+from dynafs.cluster.membership.stored_ring import read_ring_file
 from dynafs.config import split_address
 from dynafs.config.defaults import LOOPBACK
 from dynafs.config.overrides import Tables
 from dynafs.config.path_checks import exists
 from dynafs.config.writing_commands import writing_json, writing_output
-from dynafs.membership.stored_ring import read_ring_file
-from dynafs.ring import Ring
-from dynafs.storage.directory import IDENTITY_FILE, NODE_FOLDER_PREFIX, Identity
+from dynafs.core.ring import Ring
+from dynafs.local.storage.directory import IDENTITY_FILE, NODE_FOLDER_PREFIX, Identity
 
 
 def removal_cure(path: Path) -> str:

@@ -22,7 +22,7 @@ from dynafs.cli.nodes.interpreter import own_command, own_environment
 from dynafs.cli.nodes.kept_login import forget_login
 from dynafs.cli.nodes.shared_disks import options_if_crowded
 from dynafs.cli.terminal import err, out
-from dynafs.storage.directory import is_in_use
+from dynafs.local.storage.directory import is_in_use
 
 READY_TIMEOUT_S = 60.0
 #: Added to that for each node, since all of them start on the same cores.

@@ -10,10 +10,10 @@ from typing import NamedTuple
 
 from cryptography import x509
 
-from dynafs.certificates.authority import LOOPBACK_HOSTS, issue, new_authority
 from dynafs.config.path_checks import exists
-from dynafs.storage.directory import write_durably
-from dynafs.storage.first_start import check_absent, is_our_certificate
+from dynafs.local.certificates.authority import LOOPBACK_HOSTS, issue, new_authority
+from dynafs.local.storage.directory import write_durably
+from dynafs.local.storage.first_start import check_absent, is_our_certificate
 
 #: A certificate that ends sooner is replaced when the cluster starts.
 LEAST_LIFETIME = timedelta(days=30)

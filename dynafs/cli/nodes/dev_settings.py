@@ -11,12 +11,12 @@ from dynafs.cli.nodes.dev_certificate import certificate_files, check_certificat
 from dynafs.cli.nodes.own_ports import bind_error
 from dynafs.config.path_checks import exists
 from dynafs.config.user_files import read_text
+from dynafs.core.ring.names import PORT_MAX, excerpt
 from dynafs.errors import ConfigError
 from dynafs.errors.counts import counted
-from dynafs.ring.names import PORT_MAX, excerpt
-from dynafs.storage.directory import PRIVATE_DIRECTORY, is_in_use, write_durably
-from dynafs.storage.first_start import check_absent, check_first_start
-from dynafs.storage.nesting import check_not_nested
+from dynafs.local.storage.directory import PRIVATE_DIRECTORY, is_in_use, write_durably
+from dynafs.local.storage.first_start import check_absent, check_first_start
+from dynafs.local.storage.nesting import check_not_nested
 
 #: Peers listen this far above their node's HTTP port.
 PEER_PORT_OFFSET = 500

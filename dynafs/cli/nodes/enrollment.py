@@ -17,11 +17,11 @@ from dynafs.config.obstacles import exposure_cure, reason_of
 from dynafs.config.path_checks import exists, is_dir, lexists
 from dynafs.config.secret_files import is_exposed
 from dynafs.config.user_files import read_text, user_path
+from dynafs.core.wire.identity import Identity
+from dynafs.core.wire.join import Grant, JoinToken, NewcomerExchange, token_key
 from dynafs.errors import JoinRefused
-from dynafs.peers.joining import redeem, unreachable
-from dynafs.storage.directory import KEY_FILE, KEY_SIZE_BYTES, read_node_key, write_durably
-from dynafs.wire.identity import Identity
-from dynafs.wire.join import Grant, JoinToken, NewcomerExchange, token_key
+from dynafs.local.peers.joining import redeem, unreachable
+from dynafs.local.storage.directory import KEY_FILE, KEY_SIZE_BYTES, read_node_key, write_durably
 
 
 class Enrollment:

@@ -3,11 +3,11 @@
 import asyncio
 from http import HTTPStatus
 
-from dynafs.access import Credential
 from dynafs.cli.nodes.managed import PROVISIONED_FILE, ManagedDirectory
 from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
 from dynafs.config.endpoint import Endpoint
+from dynafs.core.access import Credential
 from dynafs.errors import DynafsError, ServerRefused
 
 TIMEOUT_S = 3.0

@@ -6,9 +6,9 @@ from contextlib import suppress
 from pathlib import Path
 
 from dynafs.cli.nodes.provisioning import BUCKETS_VARIABLE, ID_VARIABLE, SECRET_VARIABLE
+from dynafs.core.files.name import check_bucket
 from dynafs.errors import DynafsError
-from dynafs.files.name import check_bucket
-from dynafs.storage.directory import is_ours
+from dynafs.local.storage.directory import is_ours
 
 #: MinIO's user and password: the present names, and the older ones.
 PAIRS = (("MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"), ("MINIO_ACCESS_KEY", "MINIO_SECRET_KEY"))

@@ -19,14 +19,14 @@ from dynafs.cli.nodes.interpreter import own_command, own_environment
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.start_check import StartCheck, listening_addresses
 from dynafs.config import Settings, split_address
-from dynafs.wire.handshake import VERSIONS_APART_MAX, WIRE_VERSION
+from dynafs.core.wire.handshake import VERSIONS_APART_MAX, WIRE_VERSION
 
 #: Prints a StartCheck for a rollback to 0.1.0, which has no `--check`. Arguments: settings file, "1" for --insecure.
 _CHECK_OF_0_1_0 = """
 import json, os, pathlib, sys
 from dynafs import __version__, config
-from dynafs.storage.directory import DIRECTORY_FORMAT
-from dynafs.wire.handshake import WIRE_VERSION
+from dynafs.local.storage.directory import DIRECTORY_FORMAT
+from dynafs.core.wire.handshake import WIRE_VERSION
 assert __version__ == "0.1.0"
 found = {"version": __version__, "wire_version": WIRE_VERSION, "warnings": ["0.1.0 cannot test its peer connections"]}
 try:

@@ -18,7 +18,7 @@ from dynafs.cli.nodes.managed import LOGIN_FILE, TOKEN_FILE, ManagedDirectory
 from dynafs.config import Settings
 from dynafs.config.path_checks import lexists
 from dynafs.errors import ConfigError
-from dynafs.storage.directory import make_durably
+from dynafs.local.storage.directory import make_durably
 
 TOKENS_MAX = 32
 #: Enough to tell a few tokens apart, and too little to confirm a guess.

@@ -22,6 +22,7 @@ from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, HOST_FILE, KEPT_FILE, SECR
 from dynafs.cli.nodes.memory import with_fitting_cache
 from dynafs.cli.nodes.provisioning import Provisions, new_access_key
 from dynafs.cli.nodes.seat import Seat, seat_in
+from dynafs.cluster.membership.stored_ring import check_disks
 from dynafs.config import Settings, joined, split_address
 from dynafs.config.defaults import HTTP_PORT, LOOPBACK, PEER_PORT, S3_PORT, gossip_port_for, own_address
 from dynafs.config.endpoint import ENDPOINT_FILE, endpoint_of
@@ -33,13 +34,12 @@ from dynafs.config.paths import with_expanded_paths
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import SECRETS, is_damaged
 from dynafs.config.user_files import user_path
+from dynafs.core.ring.names import is_address
+from dynafs.core.wire.join import JoinToken
 from dynafs.errors import ConfigError, DynafsError
-from dynafs.membership.stored_ring import check_disks
-from dynafs.ring.names import is_address
+from dynafs.local.storage.access import check_access
+from dynafs.local.storage.directory import SETTINGS_FILE, name_in
 from dynafs.runtime import named
-from dynafs.storage.access import check_access
-from dynafs.storage.directory import SETTINGS_FILE, name_in
-from dynafs.wire.join import JoinToken
 
 #: {variable that supplies a secret: the file in which it is generated otherwise}
 GENERATED = {"DYNAFS_CLUSTER_SECRET": SECRET_FILE, "DYNAFS_HTTP_TOKEN": TOKEN_FILE}

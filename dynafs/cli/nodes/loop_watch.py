@@ -20,16 +20,16 @@ from dynafs.cli.nodes.idle_cores import Unused, idle_cores, unused_s
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.memory import has_memory_for
 from dynafs.cli.nodes.seat import seat_in
+from dynafs.cluster.jobs.job import JobRegistry
 from dynafs.config import Settings
 from dynafs.config.defaults import MACHINE_NODES_MAX
 from dynafs.config.path_checks import exists
 from dynafs.errors import DynafsError
 from dynafs.http.request import OBJECTS
-from dynafs.jobs.job import JobRegistry
-from dynafs.observe import metrics
-from dynafs.observe.failures import sendable
+from dynafs.local.observe import metrics
+from dynafs.local.observe.failures import sendable
+from dynafs.local.storage.directory import SETTINGS_FILE
 from dynafs.services import Services
-from dynafs.storage.directory import SETTINGS_FILE
 
 INTERVAL_S = 10.0
 #: So many of the latest intervals must count.

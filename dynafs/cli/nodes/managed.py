@@ -27,8 +27,8 @@ from dynafs.config.endpoint import CA_FILE, MANAGED_FOLDER
 from dynafs.config.overrides import Tables, merged
 from dynafs.config.path_checks import exists
 from dynafs.errors import StoreRefused
-from dynafs.storage.directory import CA_KEY_FILE, IDENTITY_FILE, is_in_use, make_durably, write_durably
-from dynafs.storage.first_start import check_absent
+from dynafs.local.storage.directory import CA_KEY_FILE, IDENTITY_FILE, is_in_use, make_durably, write_durably
+from dynafs.local.storage.first_start import check_absent
 
 KEPT_FILE = "settings.json"
 SECRET_FILE = "cluster-secret"  # noqa: S105

@@ -13,9 +13,9 @@ from msgspec.structs import replace
 from dynafs.api.sizes import human_size
 from dynafs.config import Settings, split_address
 from dynafs.config.cgroups import own_groups
-from dynafs.observe.events import get_logger
-from dynafs.observe.service_manager import supervised_count
-from dynafs.ring.names import is_address
+from dynafs.core.ring.names import is_address
+from dynafs.local.observe.events import get_logger
+from dynafs.local.observe.service_manager import supervised_count
 
 MEMORY_INFO = Path("/proc/meminfo")
 #: What a node needs beyond the budgets that settings give it: for the interpreter, repair and connections.

@@ -13,7 +13,7 @@ from dynafs.config.origins import Layer, Origin, trace_origins
 from dynafs.config.overrides import from_assignments, from_environment
 from dynafs.config.problems import Problems
 from dynafs.errors import ConfigError
-from dynafs.storage.directory import SETTINGS_FILE
+from dynafs.local.storage.directory import SETTINGS_FILE
 
 _SHORTHANDS = {"node.name": "--name or --set", "http.allow_plain": "--plain-http or --set"}
 _CLIENT_ADDRESSES = ("http.listen", "http.shared_listen", "s3.listen", "s3.shared_listen")

@@ -16,17 +16,17 @@ from typing import NamedTuple, Self
 
 from msgspec.structs import replace
 
-from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, check_key_id, check_secret
-from dynafs.access.key import FIRST_KEY_ID, FIRST_KEY_NAME, weak_secret_warning
 from dynafs.admin.survey.former_keys import FormerKey
 from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, PROVISIONED_FILE, ManagedDirectory
 from dynafs.config.path_checks import exists
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import secret_in
+from dynafs.core.access import ANONYMOUS_ID, AccessKey, Credential, check_key_id, check_secret
+from dynafs.core.access.key import FIRST_KEY_ID, FIRST_KEY_NAME, weak_secret_warning
+from dynafs.core.files.name import check_bucket
 from dynafs.errors import BucketClosing, DynafsError, NotFound, OutcomeUnknown, Overloaded, QuorumError
-from dynafs.files.name import check_bucket
-from dynafs.gateway.authorization import ROOT_KEY
-from dynafs.observe.events import get_logger
+from dynafs.local.observe.events import get_logger
+from dynafs.objects.gateway.authorization import ROOT_KEY
 from dynafs.services import Services
 
 log = get_logger()

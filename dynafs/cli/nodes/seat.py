@@ -11,8 +11,8 @@ from dynafs.cli.nodes.managed import MACHINE_FILE, ManagedDirectory
 from dynafs.config import Settings, joined, split_address
 from dynafs.config.defaults import own_address
 from dynafs.config.overrides import Tables, merged
-from dynafs.ring.machines import FirstCopies
-from dynafs.ring.names import is_address
+from dynafs.core.ring.machines import FirstCopies
+from dynafs.core.ring.names import is_address
 
 
 class Volume(msgspec.Struct, frozen=True):

@@ -29,20 +29,20 @@ from dynafs.cli.nodes.seat import seat_in
 from dynafs.cli.nodes.supervised import SupervisorLink
 from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.cli.terminal import print_text
+from dynafs.cluster.membership.gossip import route_logs
 from dynafs.config import Settings
 from dynafs.config.defaults import PORT_OFFSET_MAX
 from dynafs.config.endpoint import endpoint_of
 from dynafs.errors import ConfigError, DynafsError
-from dynafs.membership.gossip import route_logs
-from dynafs.observe.events import configure_logs, get_logger
-from dynafs.observe.failures import LASTING, count_failure
-from dynafs.observe.lossy_stream import ignore_stderr_failures
-from dynafs.observe.service_manager import is_supervised
+from dynafs.local.observe.events import configure_logs, get_logger
+from dynafs.local.observe.failures import LASTING, count_failure
+from dynafs.local.observe.lossy_stream import ignore_stderr_failures
+from dynafs.local.observe.service_manager import is_supervised
+from dynafs.local.storage.access import ownership_warning
+from dynafs.local.storage.directory import is_in_use
+from dynafs.local.storage.index_home import index_home_of
 from dynafs.runtime import serve as serve_node
 from dynafs.services import Services
-from dynafs.storage.access import ownership_warning
-from dynafs.storage.directory import is_in_use
-from dynafs.storage.index_home import index_home_of
 
 
 def run_launch(launch: Launch) -> None:

@@ -22,26 +22,26 @@ from dynafs.cli.nodes.own_ports import bind_error
 from dynafs.cli.nodes.provisioning import secret_warnings
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import err, out, print_json
+from dynafs.cluster.membership.stored_ring import check_disks, read_ring_file
 from dynafs.config import Settings
 from dynafs.config.path_checks import exists, is_dir
+from dynafs.core.wire.erasure import check_backend
+from dynafs.core.wire.handshake import LATER_VERSION_MAX, WIRE_VERSION, Hello
+from dynafs.core.wire.identity import Identity
+from dynafs.core.wire.messages.ring import AskIntroduction
+from dynafs.core.wire.ring import decode_ring_state
 from dynafs.errors import ConfigError, DynafsError, PeerTimeout, PeerUnreachable
 from dynafs.http import take_descriptors
 from dynafs.http.connections.certificate import ServerCertificate
-from dynafs.membership.stored_ring import check_disks, read_ring_file
+from dynafs.local.observe.events import configure_logs
+from dynafs.local.peers.asking import ask_at
+from dynafs.local.peers.credentials import Credentials
+from dynafs.local.storage.access import ownership_warning
+from dynafs.local.storage.directory import KEY_FILE, read_identity, read_node_key
+from dynafs.local.storage.index_home import index_home_of
+from dynafs.local.storage.remains import Remains
 from dynafs.node import ring_of
-from dynafs.observe.events import configure_logs
-from dynafs.peers.asking import ask_at
-from dynafs.peers.credentials import Credentials
-from dynafs.storage.access import ownership_warning
-from dynafs.storage.directory import KEY_FILE, read_identity, read_node_key
-from dynafs.storage.index_home import index_home_of
-from dynafs.storage.remains import Remains
 from dynafs.system import SystemClock
-from dynafs.wire.erasure import check_backend
-from dynafs.wire.handshake import LATER_VERSION_MAX, WIRE_VERSION, Hello
-from dynafs.wire.identity import Identity
-from dynafs.wire.messages.ring import AskIntroduction
-from dynafs.wire.ring import decode_ring_state
 
 #: A running node of 0.2.0 refuses to restart into a wire version above this one, although it can work with it.
 _REPORTED_VERSION_MAX = 6

@@ -8,9 +8,9 @@ import msgspec
 
 from dynafs.admin.ring_changes.local_nodes import LocalNode
 from dynafs.errors import DynafsError, RingChanged
-from dynafs.observe.events import get_logger
-from dynafs.observe.failures import BRIEF, REPEATED, count_failure, end_failures
-from dynafs.observe.service_manager import SUPERVISOR_FD
+from dynafs.local.observe.events import get_logger
+from dynafs.local.observe.failures import BRIEF, REPEATED, count_failure, end_failures
+from dynafs.local.observe.service_manager import SUPERVISOR_FD
 from dynafs.services import Services
 
 MESSAGE_SIZE_BYTES_MAX = 1 << 16

@@ -19,7 +19,7 @@ from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, human_size, usage_
 from dynafs.cli.targets import bucket_argument
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
-from dynafs.files.name import NOT_FOR_S3, S3_BUCKET_PATTERN
+from dynafs.core.files.name import NOT_FOR_S3, S3_BUCKET_PATTERN
 
 GROWTH_S_MAX = 3600
 _NO_LIMIT = ("none", "no limit")

@@ -18,10 +18,10 @@ from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.output import EXIT_REFUSED
 from dynafs.cli.terminal import marked, out, waiting_bar
 from dynafs.client import DynafsClient
+from dynafs.core.ring.fragments import SLOTS
 from dynafs.errors import DynafsError, NotFound, RequestInvalid, ServerRefused
 from dynafs.errors.counts import counted
 from dynafs.errors.names import by_name, name_list
-from dynafs.ring.fragments import SLOTS
 
 #: Pause between two looks at the job. It starts short and doubles, because a small store is counted at once.
 FIRST_POLL_S = 0.02

@@ -7,11 +7,11 @@ from typing import Annotated
 
 import typer
 
-from dynafs.access.key import check_secret, weak_secret_warning
 from dynafs.cli.output import EXIT_USAGE, fail, message_of, usage_errors
 from dynafs.cli.spec.secret_files import read_key_secret
 from dynafs.cli.terminal import err
 from dynafs.config.user_files import decode_text, user_path
+from dynafs.core.access.key import check_secret, weak_secret_warning
 
 _LINE_SIZE_BYTES_MAX = 4096
 

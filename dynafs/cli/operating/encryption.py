@@ -26,8 +26,8 @@ from dynafs.cli.terminal import Screen, err, out
 from dynafs.config.folder_sync import sync_folder_if_possible
 from dynafs.config.master_key import key_fingerprint, parse_master_key, read_master_key
 from dynafs.config.user_files import user_path
+from dynafs.core.files.envelope import KEY_SIZE_BYTES
 from dynafs.errors.names import name_list
-from dynafs.files.envelope import KEY_SIZE_BYTES
 
 encryption_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
 SavedKeyOption = Annotated[

@@ -7,13 +7,13 @@ from secrets import token_hex
 from dynafs.admin.export.restore_report import changes_undone, unreadable_files
 from dynafs.cli.output import confirm
 from dynafs.cli.terminal import out
+from dynafs.cluster.membership.stored_ring import is_single_copy, ring_on_disk
 from dynafs.config import Settings
 from dynafs.errors import StoreCorrupt, StoreRefused
-from dynafs.membership.stored_ring import is_single_copy, ring_on_disk
-from dynafs.storage.checkpoints import Checkpoint, checkpoints_in, read_all_rows
-from dynafs.storage.directory import GENERATION_SIZE_BYTES
-from dynafs.storage.index_home import check_index_home, index_home_of, open_directory
-from dynafs.storage.offline_repair import restore_checkpoint
+from dynafs.local.storage.checkpoints import Checkpoint, checkpoints_in, read_all_rows
+from dynafs.local.storage.directory import GENERATION_SIZE_BYTES
+from dynafs.local.storage.index_home import check_index_home, index_home_of, open_directory
+from dynafs.local.storage.offline_repair import restore_checkpoint
 
 
 def run_restore(settings: Settings, name: str, *, is_confirmed: bool) -> None:

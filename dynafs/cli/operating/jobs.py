@@ -18,11 +18,11 @@ from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, human_size
 from dynafs.cli.terminal import err, is_attended, out, waiting_bar
 from dynafs.client import DynafsClient
+from dynafs.cluster.jobs.expiring import EXPIRING_JOBS
+from dynafs.core.ring.names import BYTES_PER_S_MAX, excerpt, is_node_name
 from dynafs.errors import DynafsError
 from dynafs.errors.counts import counted
 from dynafs.errors.names import by_name
-from dynafs.jobs.expiring import EXPIRING_JOBS
-from dynafs.ring.names import BYTES_PER_S_MAX, excerpt, is_node_name
 
 #: Pause between two looks at the hints.
 POLL_S = 0.5

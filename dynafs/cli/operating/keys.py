@@ -9,10 +9,6 @@ from typing import Annotated
 import typer
 from rich.table import Table
 
-from dynafs.access import ANONYMOUS_ID, AccessKey, Right
-from dynafs.access.key import DISABLED_UNIX_MS, covers, normal_scope
-from dynafs.access.provider import Trust
-from dynafs.access.rights import BUCKET_RIGHTS, BucketRight, given_by
 from dynafs.api.keys import Endpoints, Key, KeyGrant, MadeKey
 from dynafs.api.times import future_ms
 from dynafs.cli.arguments import parse_bucket_rights, parse_cluster_rights
@@ -29,6 +25,10 @@ from dynafs.cli.targets import without_scheme
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.client.versions import now_ms
+from dynafs.core.access import ANONYMOUS_ID, AccessKey, Right
+from dynafs.core.access.key import DISABLED_UNIX_MS, covers, normal_scope
+from dynafs.core.access.provider import Trust
+from dynafs.core.access.rights import BUCKET_RIGHTS, BucketRight, given_by
 from dynafs.errors import DynafsError
 
 key_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)

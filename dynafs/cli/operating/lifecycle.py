@@ -19,10 +19,10 @@ from dynafs.cli.rule_review import DryRunOption, NowOption, Review, note_wait
 from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
+from dynafs.core.files.lifecycle import KEPT_VERSIONS_MAX, FileFilter, Lifecycle, LifecycleRule
+from dynafs.core.files.rule_clauses import action_of
 from dynafs.errors import ServerRefused
 from dynafs.errors.counts import counted
-from dynafs.files.lifecycle import KEPT_VERSIONS_MAX, FileFilter, Lifecycle, LifecycleRule
-from dynafs.files.rule_clauses import action_of
 
 _Tags = Annotated[
     list[str] | None,

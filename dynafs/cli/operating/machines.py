@@ -88,7 +88,7 @@ def init_disk(
     The machine starts empty nodes there in place of the lost ones, which resync from the other replicas. It need not
     restart. With a single replica, this gives up the objects of the lost disk.
     """
-    from dynafs.storage.directory import INIT_FILE  # noqa: PLC0415  # see `main`
+    from dynafs.local.storage.directory import INIT_FILE  # noqa: PLC0415  # see `main`
 
     if not is_dir(directory):
         fail(f"{directory} is not a directory; create it, for the user that runs dynafs", EXIT_USAGE)

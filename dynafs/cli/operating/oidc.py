@@ -6,7 +6,6 @@ from typing import Annotated
 import typer
 from msgspec import UNSET
 
-from dynafs.access.provider import ANY_VALUE, DEFAULT_PROVIDER
 from dynafs.api.keys import Key
 from dynafs.api.oidc import ProviderSpec, ProviderStatus, RoleSpec
 from dynafs.api.spec import Spec
@@ -20,6 +19,7 @@ from dynafs.cli.spec.secret_files import read_key_secret
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.config.user_files import decode_text, user_path
+from dynafs.core.access.provider import ANY_VALUE, DEFAULT_PROVIDER
 
 oidc_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
 

@@ -8,9 +8,9 @@ from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
 from dynafs.client.requests.releases import FIRST_RELEASE, SECOND_RELEASE
 from dynafs.client.requests.retries import for_each
+from dynafs.core.wire.handshake import UPGRADE_IN_STEPS, VERSIONS_APART_MAX, WIRE_VERSION
 from dynafs.errors import RestartRefused, ServerRefused
 from dynafs.errors.names import name_order
-from dynafs.wire.handshake import UPGRADE_IN_STEPS, VERSIONS_APART_MAX, WIRE_VERSION
 
 #: Of release 0b0fedb, whose nodes cannot run the check.
 _UNCHECKED_WIRE_VERSION = 4

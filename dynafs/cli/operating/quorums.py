@@ -10,7 +10,7 @@ from dynafs.cli.connection import Connection, connected
 from dynafs.cli.output import counted
 from dynafs.cli.targets import bucket_argument
 from dynafs.cli.terminal import out
-from dynafs.files import BucketPolicy
+from dynafs.core.files import BucketPolicy
 
 ReadQuorum = Annotated[int | None, typer.Option("--r", metavar="COUNT", help="Replica nodes that a read asks.")]
 WriteQuorum = Annotated[int | None, typer.Option("--w", metavar="COUNT", help="Replica nodes that confirm a write.")]

@@ -41,9 +41,9 @@ def rebuild(
 ) -> None:
     """Check the index, repair it if no record is lost by that, and index the segment files again."""
     # Only here, see `main`.
-    from dynafs.membership.stored_ring import check_disks, is_single_copy  # noqa: PLC0415
-    from dynafs.storage.index_home import open_directory  # noqa: PLC0415
-    from dynafs.storage.offline_repair import rebuild_index, restore_index, set_index_aside  # noqa: PLC0415
+    from dynafs.cluster.membership.stored_ring import check_disks, is_single_copy  # noqa: PLC0415
+    from dynafs.local.storage.index_home import open_directory  # noqa: PLC0415
+    from dynafs.local.storage.offline_repair import rebuild_index, restore_index, set_index_aside  # noqa: PLC0415
 
     try:
         settings = _stopped_node(context, data, config, assignments)
@@ -87,7 +87,7 @@ def move(
     context: typer.Context, data: DataOption = None, config: ConfigOption = None, assignments: SetOption = None
 ) -> None:
     """Move the index to storage.index_dir, or back into the data directory if that is not set."""
-    from dynafs.storage.index_home import index_home_of, move_index  # noqa: PLC0415
+    from dynafs.local.storage.index_home import index_home_of, move_index  # noqa: PLC0415
 
     try:
         settings = _stopped_node(context, data, config, assignments)
@@ -102,9 +102,9 @@ def _stopped_node(
     context: typer.Context, data: Path | None, config: Path | None, assignments: list[str] | None
 ) -> Settings:
     """Return the settings of a node that has data; exit if it has none. Raises StoreRefused, OSError."""
-    from dynafs.storage.access import ownership_warning  # noqa: PLC0415
-    from dynafs.storage.directory import IDENTITY_FILE  # noqa: PLC0415
-    from dynafs.storage.index_home import check_directories  # noqa: PLC0415
+    from dynafs.local.storage.access import ownership_warning  # noqa: PLC0415
+    from dynafs.local.storage.directory import IDENTITY_FILE  # noqa: PLC0415
+    from dynafs.local.storage.index_home import check_directories  # noqa: PLC0415
 
     settings = launch_of(context, data, config, assignments, insecure=True).settings()
     path = Path(settings.node.data_dir)

@@ -11,8 +11,8 @@ from dynafs.cli.history.options import VersionIdOption
 from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
+from dynafs.core.files.acls import PUBLIC_READ, Acl, AclMode, ignored_acls_warning
 from dynafs.errors import DynafsError, Forbidden, ServerRefused
-from dynafs.files.acls import PUBLIC_READ, Acl, AclMode, ignored_acls_warning
 
 T = TypeVar("T")
 _ACLS: Mapping[str, Acl] = {one or "none": one for one in get_args(Acl)}

@@ -7,10 +7,6 @@ from typing import Annotated
 
 import typer
 
-from dynafs.access import AccessKey
-from dynafs.access.policy import parse_policy
-from dynafs.access.policy.key_policies import key_policy_text
-from dynafs.access.policy.visitors import opens_files
 from dynafs.api.policies import PolicyProblems, PolicyText
 from dynafs.api.policy_problems import problems_of
 from dynafs.cli.connection import Connection, connected
@@ -25,6 +21,10 @@ from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import err, out, print_json, print_text
 from dynafs.client import DynafsClient
 from dynafs.config.user_files import user_path
+from dynafs.core.access import AccessKey
+from dynafs.core.access.policy import parse_policy
+from dynafs.core.access.policy.key_policies import key_policy_text
+from dynafs.core.access.policy.visitors import opens_files
 from dynafs.errors import DynafsError, RequestInvalid
 
 bucket_policy_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)

@@ -7,7 +7,6 @@ from typing import Annotated
 
 import typer
 
-from dynafs.access import ANONYMOUS_ID
 from dynafs.api.public import PublicClosure, PublicEntries, PublicEntry
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.options import given_connection, shared_options
@@ -15,8 +14,9 @@ from dynafs.cli.output import EXIT_REFUSED, fail
 from dynafs.cli.targets import bucket_alone
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
+from dynafs.core.access import ANONYMOUS_ID
+from dynafs.core.files.name import check_bucket
 from dynafs.errors import DynafsError, RequestInvalid
-from dynafs.files.name import check_bucket
 
 #: Of a longer list of names, a line shows these.
 NAMES_MAX = 5

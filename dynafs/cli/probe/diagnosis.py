@@ -6,11 +6,11 @@ from http import HTTPStatus
 import aiohttp
 from yarl import URL
 
-from dynafs.access.signature_v4 import SESSION_TOKEN
 from dynafs.api.headers import SCHEME
 from dynafs.cli.probe.exchange import Request, Response
 from dynafs.cli.probe.report import Address, StepFailed
 from dynafs.client.requests.failures import reason_of
+from dynafs.core.access.signature_v4 import SESSION_TOKEN
 
 CLOCK_CURE = "set the clocks of this machine and of the servers, best with NTP"
 LIMIT_CURE = "remove the proxy's limit of request bodies; in nginx: client_max_body_size 0"

@@ -13,8 +13,8 @@ from xml.etree.ElementTree import ParseError
 import aiohttp
 from yarl import URL
 
-from dynafs.access import signature_v4 as v4
 from dynafs.config.client_addresses import S3_REGION
+from dynafs.core.access import signature_v4 as v4
 from dynafs.mirror.s3.documents import Document, parse
 
 #: The AWS CLI's size of parts, so a proxy that refuses it fails most uploads.

@@ -11,13 +11,13 @@ from urllib.parse import quote
 import aiohttp
 import msgspec
 
-from dynafs.access.signature_v4 import SKEW_S_MAX
 from dynafs.api.keys import Session
 from dynafs.cli.probe import diagnosis
 from dynafs.cli.probe.exchange import PART_SIZE_BYTES, Request, Response, send, unix_s_of
 from dynafs.cli.probe.report import Address, Step, StepFailed
 from dynafs.cli.probe.workspace import Workspace
 from dynafs.client.requests.failures import refusal
+from dynafs.core.access.signature_v4 import SKEW_S_MAX
 from dynafs.mirror.s3.documents import serialize
 
 #: For a response that needs no disk.

@@ -15,18 +15,18 @@ from functools import partial
 from hashlib import sha256
 from http import HTTPStatus
 
-from dynafs.access.key import PROBE_ID_PATTERN, PROBE_LIFETIME_S
-from dynafs.access.rights import BucketRight
-from dynafs.access.session import ID_PREFIX
 from dynafs.api.files import ListedFile
 from dynafs.api.operating.ring import RingStatus
 from dynafs.api.operating.status import Problem
 from dynafs.cli.connection import Connection
 from dynafs.cli.probe.exchange import ProbeKey, unix_s_of
 from dynafs.client import DynafsClient
+from dynafs.core.access.key import PROBE_ID_PATTERN, PROBE_LIFETIME_S
+from dynafs.core.access.rights import BucketRight
+from dynafs.core.access.session import ID_PREFIX
+from dynafs.core.files.versioning import VersioningMode
 from dynafs.errors import DynafsError, ServerRefused
 from dynafs.errors.names import name_list
-from dynafs.files.versioning import VersioningMode
 
 STANDING_BUCKET = "dynafs-probe"
 _GRANTS: dict[str, Sequence[BucketRight]] = {STANDING_BUCKET: ("read", "write"), f"{STANDING_BUCKET}-*": ("admin",)}

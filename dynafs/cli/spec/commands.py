@@ -12,8 +12,6 @@ import msgspec
 import typer
 from msgspec import UNSET
 
-from dynafs.access.key import ANONYMOUS_ID, ID_PATTERN, SECRET_SIZE_BYTES
-from dynafs.access.provider import PROVIDER_PREFIX
 from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Place, Spec, SpecOutcome, SpecRemark
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.options import YesOption
@@ -29,6 +27,8 @@ from dynafs.cli.terminal import Screen, err, out, print_json, print_text
 from dynafs.client import DynafsClient
 from dynafs.config.path_checks import exists, is_file, lexists
 from dynafs.config.user_files import decode_text, user_path
+from dynafs.core.access.key import ANONYMOUS_ID, ID_PATTERN, SECRET_SIZE_BYTES
+from dynafs.core.access.provider import PROVIDER_PREFIX
 from dynafs.errors import RequestInvalid, ServerRefused
 
 #: Of what a file omits, so many are named; --json has all.

@@ -23,8 +23,8 @@ from dynafs.cli.policies.files import read_policy_file
 from dynafs.cli.spec.secret_files import read_key_secret
 from dynafs.cli.spec.toml_text import dotted, line_numbers
 from dynafs.config.user_files import user_path
+from dynafs.core.files.lifecycle import free_id
 from dynafs.errors import RequestInvalid
-from dynafs.files.lifecycle import free_id
 
 S = TypeVar("S", bound=msgspec.Struct)
 

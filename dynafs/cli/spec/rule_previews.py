@@ -9,8 +9,8 @@ from dynafs.api.lifecycle import RulePreview, RuleProposal
 from dynafs.api.spec import BucketSpec, Spec, SpecOutcome
 from dynafs.cli.rule_review import Review
 from dynafs.client import DynafsClient
-from dynafs.files.lifecycle import Lifecycle
-from dynafs.files.versioning import VersioningMode
+from dynafs.core.files.lifecycle import Lifecycle
+from dynafs.core.files.versioning import VersioningMode
 
 #: For all buckets together.
 COUNT_S_MAX = 30.0

@@ -9,13 +9,13 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
-from dynafs.access import check_key_id
-from dynafs.access.provider import PROVIDER_PREFIX, check_provider_name
-from dynafs.access.targets import check_target_name
 from dynafs.client.portable import IS_WINDOWS, is_file_name
 from dynafs.config.folder_sync import sync_folder_if_possible
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import read_secret
+from dynafs.core.access import check_key_id
+from dynafs.core.access.provider import PROVIDER_PREFIX, check_provider_name
+from dynafs.core.access.targets import check_target_name
 from dynafs.errors import ConfigError
 
 TARGET_PREFIX = "target:"

@@ -6,10 +6,10 @@ from typing import Any
 
 import msgspec
 
-from dynafs.access.provider import PROVIDER_PREFIX
 from dynafs.api.spec import Spec, SpecChange
 from dynafs.cli.spec.secret_files import TARGET_PREFIX
 from dynafs.cli.spec.toml_text import dotted, inline, verbatim
+from dynafs.core.access.provider import PROVIDER_PREFIX
 
 _SIGNS = {"add": "+", "change": "~", "remove": "-"}
 

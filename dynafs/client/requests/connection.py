@@ -29,6 +29,7 @@ from dynafs.client.requests.own_writes import OwnWrites
 from dynafs.client.requests.releases import OpenApiSummary
 from dynafs.client.requests.trust import trusted
 from dynafs.client.requests.urls import check_url, quoted
+from dynafs.core.files import FileName
 from dynafs.errors import (
     AnswerUnexpected,
     DynafsError,
@@ -37,7 +38,6 @@ from dynafs.errors import (
     ServerUnreachable,
     SiblingsFound,
 )
-from dynafs.files import FileName
 
 #: A request fails when its node has shown no sign of life for this long; see `liveness`.
 IDLE_TIMEOUT_S = 60.0

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 
 from dynafs.api.headers import SESSION
-from dynafs.files import FileName
-from dynafs.wire.session_token import SessionToken
+from dynafs.core.files import FileName
+from dynafs.core.wire.session_token import SessionToken
 
 
 class OwnWrites:

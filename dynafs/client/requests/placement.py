@@ -7,10 +7,10 @@ import msgspec
 
 from dynafs.api.operating.ring import OwnerNode, RingOwners
 from dynafs.config import is_loopback
+from dynafs.core.files import FileName
+from dynafs.core.ring import Member, Ring, file_hash, partition_of
+from dynafs.core.ring.names import is_address
 from dynafs.errors import RingError
-from dynafs.files import FileName
-from dynafs.ring import Member, Ring, file_hash, partition_of
-from dynafs.ring.names import is_address
 
 #: The owners of 65536 partitions, three copies each on 4096 nodes, take less than 2 MiB.
 TABLE_SIZE_BYTES_MAX = 8 << 20

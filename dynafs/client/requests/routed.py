@@ -25,8 +25,8 @@ from dynafs.client.requests.hedging import Hedging
 from dynafs.client.requests.placement import TABLE_SIZE_BYTES_MAX, Placement
 from dynafs.client.requests.routing import Address, Routing, base_url
 from dynafs.config import is_loopback, joined
+from dynafs.core.files import FileName
 from dynafs.errors import AnswerUnexpected, DynafsError, Forbidden, ServerRefused, ServerUnreachable
-from dynafs.files import FileName
 
 #: Time to open a connection to an owner, while another address is left to try.
 OWNER_CONNECT_TIMEOUT_S = 2.0

@@ -17,8 +17,8 @@ from typing import NamedTuple, Protocol
 
 from dynafs.api.operating.ring import OwnerNode
 from dynafs.client.requests.placement import Placement
+from dynafs.core.files import FileName
 from dynafs.errors import DynafsError
-from dynafs.files import FileName
 
 #: Owners that a request tries, one after the other, before the address that the caller gave.
 OWNERS_TRIED_MAX = 2

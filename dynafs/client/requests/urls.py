@@ -5,8 +5,8 @@ from urllib.parse import quote
 
 from yarl import URL
 
+from dynafs.core.files.name import quote_path
 from dynafs.errors import NameInvalid, RequestInvalid
-from dynafs.files.name import quote_path
 
 
 def check_url(text: str) -> None:

@@ -15,21 +15,21 @@ from typing import Any
 import msgspec
 from aiohttp import web
 
-from dynafs.access.session import SessionKey
 from dynafs.api.operating.audit import AuditEntry
-from dynafs.auditing.logs import AuditLogs
 from dynafs.config import Settings
 from dynafs.config.sections import SECRET_FIELDS
+from dynafs.core.access.session import SessionKey
+from dynafs.core.files import FileName, Version
 from dynafs.errors import DynafsError, Unauthorized
-from dynafs.files import FileName, Version
 from dynafs.http.access.callers import UNKNOWN, client_of
 from dynafs.http.access.proxies import client_address
 from dynafs.http.access.refusals import RefusalCount
 from dynafs.http.recording.record import RequestRecord, Subject, is_refusal
 from dynafs.http.recording.redaction import FIELD_SIZE_MAX, bounded, redacted
 from dynafs.http.request import ClientRequest
-from dynafs.observe.pace import EventPace
-from dynafs.observe.recent_entries import RecentEntries
+from dynafs.local.observe.pace import EventPace
+from dynafs.local.observe.recent_entries import RecentEntries
+from dynafs.objects.auditing.logs import AuditLogs
 
 #: What a request changes besides its path: a JSON body, or the files of a form.
 DETAILS = web.RequestKey[Any]("details", object)

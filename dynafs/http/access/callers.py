@@ -23,22 +23,22 @@ from urllib.parse import unquote
 import msgspec
 from aiohttp import web
 
-from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, Right, SignedUrlClaims, read_credential
-from dynafs.access.credential import readings_of
-from dynafs.access.key import check_key_id
-from dynafs.access.session import ID_PREFIX, SessionKey
-from dynafs.access.signed_url import SIGNATURE_FIELDS, SIGNED_AT
-from dynafs.catalog.access_keys import AccessKeys, KnownKey
-from dynafs.catalog.buckets import MAKER
-from dynafs.catalog.sessions import Sessions
 from dynafs.config import HttpSettings, network_of
+from dynafs.core.access import ANONYMOUS_ID, AccessKey, Credential, Right, SignedUrlClaims, read_credential
+from dynafs.core.access.credential import readings_of
+from dynafs.core.access.key import check_key_id
+from dynafs.core.access.session import ID_PREFIX, SessionKey
+from dynafs.core.access.signed_url import SIGNATURE_FIELDS, SIGNED_AT
 from dynafs.errors import DynafsError, QuorumError, RequestInvalid, SessionRefused, Unauthorized
-from dynafs.gateway.authorization import NO_KEY, ROOT_KEY
 from dynafs.http.access.proxies import Peer, client_address
 from dynafs.http.access.session import CookieSession, mark_of, session_cookie, session_of, signing_key
 from dynafs.http.fields import Headers
 from dynafs.http.routing.parameters import query_pairs
-from dynafs.ports import Clock
+from dynafs.local.ports import Clock
+from dynafs.objects.catalog.access_keys import AccessKeys, KnownKey
+from dynafs.objects.catalog.buckets import MAKER
+from dynafs.objects.catalog.sessions import Sessions
+from dynafs.objects.gateway.authorization import NO_KEY, ROOT_KEY
 from dynafs.services import Services
 
 #: The id under which `http.token` signs URLs and sessions; no access key can have it.

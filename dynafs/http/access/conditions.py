@@ -7,12 +7,12 @@ satisfy a condition, and another spelling of a value must not escape one.
 from collections.abc import Mapping, Sequence
 from datetime import UTC
 
-from dynafs.access.policy.condition_keys import CREATES_FILE, SIGNATURE_AGE, TLS_VERSION, parse_date
 from dynafs.api.times import iso_time
 from dynafs.config import HttpSettings
-from dynafs.files import FileName
-from dynafs.files.history.locks import UNTIL_MS_MAX, Lock
-from dynafs.files.tags import decoded_tags
+from dynafs.core.access.policy.condition_keys import CREATES_FILE, SIGNATURE_AGE, TLS_VERSION, parse_date
+from dynafs.core.files import FileName
+from dynafs.core.files.history.locks import UNTIL_MS_MAX, Lock
+from dynafs.core.files.tags import decoded_tags
 from dynafs.http.access.proxies import Peer, is_secure, source_address, tls_version
 from dynafs.http.fields import Headers, items_of
 

@@ -5,16 +5,15 @@ from contextlib import asynccontextmanager, suppress
 
 import msgspec
 
-from dynafs.access import AccessKey, Action, Right
-from dynafs.access.policy import Decision, RequestContext
-from dynafs.access.policy.condition_keys import CREATES_FILE
-from dynafs.access.policy.reach import public_rights
+from dynafs.core.access import AccessKey, Action, Right
+from dynafs.core.access.policy import Decision, RequestContext
+from dynafs.core.access.policy.condition_keys import CREATES_FILE
+from dynafs.core.access.policy.reach import public_rights
+from dynafs.core.files import FileName, Version, VersionKind
+from dynafs.core.files.history.ids import NULL_ID
+from dynafs.core.files.history.locks import NO_LOCK, Lock
+from dynafs.core.files.version import TAGS_FIELD, UNSTAMPED
 from dynafs.errors import DynafsError, Forbidden, NameInvalid, NotFound, RequestInvalid, Unauthorized
-from dynafs.events.event import Actor
-from dynafs.files import FileName, Version, VersionKind
-from dynafs.files.history.ids import NULL_ID
-from dynafs.files.history.locks import NO_LOCK, Lock
-from dynafs.files.version import TAGS_FIELD, UNSTAMPED
 from dynafs.http.access.conditions import (
     COPY_SOURCE,
     LOCK,
@@ -31,7 +30,8 @@ from dynafs.http.access.conditions import (
     tag_facts,
 )
 from dynafs.http.access.permit import Permit
-from dynafs.multipart.upload_records import UploadSession
+from dynafs.objects.events.event import Actor
+from dynafs.objects.multipart.upload_records import UploadSession
 from dynafs.services import Services
 
 USER_AGENT_SIZE_MAX = 128

@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable, Hashable
 
 from aiohttp import web
 
-from dynafs.access import AccessKey
+from dynafs.core.access import AccessKey
 from dynafs.http.access.callers import Caller, Callers
 from dynafs.services import Services
 

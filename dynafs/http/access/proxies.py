@@ -5,7 +5,7 @@ from functools import lru_cache
 from ipaddress import IPv6Address, ip_address, ip_network
 from typing import Protocol
 
-from dynafs.admission.tickets import Ticket
+from dynafs.cluster.admission.tickets import Ticket
 from dynafs.config import HttpSettings
 from dynafs.errors import RequestInvalid
 from dynafs.http.fields import Headers, items_of

@@ -15,7 +15,7 @@ import re
 from hashlib import sha256
 from typing import NamedTuple
 
-from dynafs.wire.hashing import mac_of
+from dynafs.core.wire.hashing import mac_of
 
 SESSION_COOKIE = "dynafs-session"
 LIFETIME_S = 12 * 3600

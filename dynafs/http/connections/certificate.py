@@ -7,14 +7,14 @@ from pathlib import Path
 
 from cryptography import x509
 
-from dynafs.certificates.stored import AutoCertificate
 from dynafs.config import HttpSettings, Settings
 from dynafs.config.obstacles import reason_of
 from dynafs.config.user_files import read_text
 from dynafs.errors import ConfigError
-from dynafs.observe import metrics
-from dynafs.observe.events import get_logger
-from dynafs.observe.failures import LASTING, count_failure, end_failures
+from dynafs.local.certificates.stored import AutoCertificate
+from dynafs.local.observe import metrics
+from dynafs.local.observe.events import get_logger
+from dynafs.local.observe.failures import LASTING, count_failure, end_failures
 
 log = get_logger()
 

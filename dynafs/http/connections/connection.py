@@ -13,13 +13,13 @@ from typing import Any, cast
 from aiohttp import EMPTY_PAYLOAD, StreamReader, web
 from aiohttp.http import RawRequestMessage
 
-from dynafs.admission.reservation import Transfer
-from dynafs.admission.scheduler import Scheduler
-from dynafs.admission.tickets import Ticket
 from dynafs.aiohttp_internals import HandlerInternals, Parsed, without_body
 from dynafs.api.headers import SCHEME
+from dynafs.cluster.admission.reservation import Transfer
+from dynafs.cluster.admission.scheduler import Scheduler
+from dynafs.cluster.admission.tickets import Ticket
+from dynafs.cluster.coordinator.sender import Presence
 from dynafs.config import HttpSettings
-from dynafs.coordinator.sender import Presence
 from dynafs.errors import DynafsError, HeadersTooLarge, Overloaded, RequestInvalid
 from dynafs.http.connections.client_clocks import ClientClocks
 from dynafs.http.connections.connection_events import ConnectionEvents
@@ -31,9 +31,9 @@ from dynafs.http.connections.rejections import Rejections
 from dynafs.http.connections.tcp_state import ACK_DELAY_S_MAX, PROXIED_CLOSE_DELAY_S, tcp_state, wait_for_queued_close
 from dynafs.http.connections.tls.transport import TlsTransport
 from dynafs.http.overload import count_overload
-from dynafs.observe import metrics
-from dynafs.peers.waking import CATCH_UP_S, Waking
-from dynafs.threads.sockets import reset
+from dynafs.local.observe import metrics
+from dynafs.local.peers.waking import CATCH_UP_S, Waking
+from dynafs.local.threads.sockets import reset
 
 __all__ = ["UNSENT_SIZE_BYTES_MAX", "ClientConnection"]
 

@@ -2,9 +2,9 @@
 
 import time
 
-from dynafs.observe import metrics
-from dynafs.observe.events import get_logger
-from dynafs.observe.pace import EventPace
+from dynafs.local.observe import metrics
+from dynafs.local.observe.events import get_logger
+from dynafs.local.observe.pace import EventPace
 
 log = get_logger()
 

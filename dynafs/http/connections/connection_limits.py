@@ -12,7 +12,7 @@ import ipaddress
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from dynafs.admission.reservation import LAG_S_MAX, Transfer, slowness
+from dynafs.cluster.admission.reservation import LAG_S_MAX, Transfer, slowness
 from dynafs.config import network_of
 
 #: Refused connections that are not closed yet, besides those that are counted.

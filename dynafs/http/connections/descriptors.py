@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 from dynafs.config import HttpSettings, Settings
 from dynafs.errors import ConfigError
-from dynafs.observe.events import get_logger
-from dynafs.storage.open_files import STORE_DESCRIPTORS_MAX, descriptor_limits, store_descriptors
+from dynafs.local.observe.events import get_logger
+from dynafs.local.storage.open_files import STORE_DESCRIPTORS_MAX, descriptor_limits, store_descriptors
 
 #: The limit is not raised above this: closing all possible descriptors of a process takes time for each.
 RAISED_MAX = 1 << 17

@@ -21,15 +21,15 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress
 from functools import partial
 
-from dynafs.contents.download import Download, Piece
-from dynafs.contents.lookahead import Lookahead
-from dynafs.files import Version
-from dynafs.files.layout import SLICE_SIZE_BYTES
+from dynafs.core.files import Version
+from dynafs.core.files.layout import SLICE_SIZE_BYTES
 from dynafs.http.connections.outflow import Outflow
 from dynafs.http.connections.outlet import TAIL_SIZE_BYTES, send_data, send_ranges
 from dynafs.http.connections.reading_watch import PACED_UNSENT_SIZE_BYTES_MAX, UNSENT_SIZE_BYTES_MAX
-from dynafs.ports import CachedRange
-from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN
+from dynafs.local.ports import CachedRange
+from dynafs.local.threads.pool import HANDED_SIZE_BYTES_MIN
+from dynafs.objects.contents.download import Download, Piece
+from dynafs.objects.contents.lookahead import Lookahead
 
 #: A download is paced when it has waited this long for its client to take one slice.
 SLOW_S = 1.0

@@ -17,9 +17,9 @@ from typing import Protocol
 from aiohttp import StreamReader
 
 from dynafs.aiohttp_internals import Parsed, Parser, buffered_size_bytes, take_pieces
+from dynafs.core.wire.buffers import copy_into, uncleared_buffer
 from dynafs.http.connections.dating import RequestDates
-from dynafs.threads.sockets import Lender, LentSocket, lender_of
-from dynafs.wire.buffers import copy_into, uncleared_buffer
+from dynafs.local.threads.sockets import Lender, LentSocket, lender_of
 
 #: A thread is not worth it for fewer bytes, neither if they are all that waits nor if they are all that the body lacks.
 TAKEN_SIZE_BYTES_MIN = 64 << 10

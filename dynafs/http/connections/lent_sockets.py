@@ -8,7 +8,7 @@ import socket
 from collections.abc import Sequence
 from contextlib import suppress
 
-from dynafs.observe.service_manager import SUPERVISOR_FD, is_supervised
+from dynafs.local.observe.service_manager import SUPERVISOR_FD, is_supervised
 
 
 def lend(sockets: Sequence[socket.socket]) -> None:

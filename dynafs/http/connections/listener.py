@@ -9,7 +9,7 @@ from typing import Any
 
 from aiohttp import web
 
-from dynafs.admission.scheduler import Scheduler
+from dynafs.cluster.admission.scheduler import Scheduler
 from dynafs.config import HttpSettings, split_address
 from dynafs.config.interfaces import hosts_to_bind
 from dynafs.http.connections.backlog import BACKLOG_COUNT, BATCH_COUNT, waiting_at
@@ -24,10 +24,10 @@ from dynafs.http.connections.tls.handshake import Handshakes
 from dynafs.http.dialect import Dialect
 from dynafs.http.request import ClientRequest
 from dynafs.http.request_log import RequestLog
-from dynafs.observe.events import get_logger
-from dynafs.observe.supervision import supervised
-from dynafs.peers.accepting import stop_accepting
-from dynafs.peers.waking import Waking
+from dynafs.local.observe.events import get_logger
+from dynafs.local.observe.supervision import supervised
+from dynafs.local.peers.accepting import stop_accepting
+from dynafs.local.peers.waking import Waking
 
 log = get_logger()
 

@@ -9,9 +9,9 @@ from aiohttp import web
 from aiohttp.http import StreamWriter
 
 from dynafs.config import HttpSettings
+from dynafs.core.files import FileName
 from dynafs.errors import DynafsError
 from dynafs.errors.tracebacks import drop_tracebacks
-from dynafs.files import FileName
 from dynafs.http.access.callers import share_of
 from dynafs.http.access.permit import recheck
 from dynafs.http.access.proxies import client_address
@@ -24,9 +24,9 @@ from dynafs.http.failures import note_failure
 from dynafs.http.fields import Headers
 from dynafs.http.recording.record import CLIENT_LEFT, Delivery
 from dynafs.http.request import ClientRequest
-from dynafs.observe.events import get_logger
+from dynafs.local.observe.events import get_logger
+from dynafs.local.threads.sockets import lender_of, reset, unacknowledged_bytes
 from dynafs.system import CYCLE_BACKSTOP
-from dynafs.threads.sockets import lender_of, reset, unacknowledged_bytes
 
 T = TypeVar("T")
 

@@ -18,9 +18,16 @@ from contextlib import suppress
 from socket import SO_SNDBUF, SOL_SOCKET
 from typing import NamedTuple
 
-from dynafs.files.layout import SLICE_SIZE_BYTES
-from dynafs.ports import CachedRange
-from dynafs.threads.sockets import Lender, LentSocket, lender_of, plain_descriptor, unacknowledged_bytes, unsent_bytes
+from dynafs.core.files.layout import SLICE_SIZE_BYTES
+from dynafs.local.ports import CachedRange
+from dynafs.local.threads.sockets import (
+    Lender,
+    LentSocket,
+    lender_of,
+    plain_descriptor,
+    unacknowledged_bytes,
+    unsent_bytes,
+)
 
 Data = bytes | bytearray | memoryview
 

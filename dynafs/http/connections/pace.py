@@ -6,7 +6,7 @@ from collections.abc import Awaitable
 
 from dynafs.config import HttpSettings
 from dynafs.errors import BodyIncomplete, BodyTooSlow
-from dynafs.peers.waking import UNWATCHED, Waking
+from dynafs.local.peers.waking import UNWATCHED, Waking
 
 TIMER_RESOLUTION_S = 0.001
 #: Interval of checks how much a client has read.

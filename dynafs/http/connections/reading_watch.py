@@ -5,11 +5,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from socket import IPPROTO_TCP
 
-from dynafs.admission.reservation import LAG_S_MAX
+from dynafs.cluster.admission.reservation import LAG_S_MAX
 from dynafs.config import HttpSettings
 from dynafs.http.connections.connection_limits import ConnectionLimits
 from dynafs.http.connections.pace import LOOK_EVERY_S, Pace
-from dynafs.threads.sockets import unacknowledged_bytes
+from dynafs.local.threads.sockets import unacknowledged_bytes
 
 #: Bytes of a response that the kernel takes before the client's window lets them go (TCP_NOTSENT_LOWAT of Linux).
 #: Without it the kernel keeps megabytes for each client that does not read, and the node spends its time on filling

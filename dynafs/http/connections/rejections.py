@@ -17,8 +17,8 @@ from dynafs.http.common_fields import COMMON_HEADERS
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.dialect import Dialect
 from dynafs.http.recording.redaction import LOGGED_SIZE_MAX, redacted
-from dynafs.observe.assertions import note_bug
-from dynafs.observe.events import get_logger
+from dynafs.local.observe.assertions import note_bug
+from dynafs.local.observe.events import get_logger
 
 log = get_logger()
 

@@ -17,13 +17,13 @@ from typing import Any
 from aiohttp import web
 from aiohttp.http import StreamWriter
 
-from dynafs.admission.tickets import Metered
 from dynafs.aiohttp_internals import Parsed
+from dynafs.cluster.admission.tickets import Metered
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outlet import Data
 from dynafs.http.fast_path.whole_files import ChunkResponse, WholeResponse
 from dynafs.http.request import CONTINUE
-from dynafs.observe import metrics
+from dynafs.local.observe import metrics
 
 #: Each declined request, such as for a large object, wastes a read. So after several in a row, a growing number of
 #: requests with that method skip the fast path, up to this many. A single one says little: a proxy mixes its clients.

@@ -4,11 +4,11 @@ from contextlib import closing
 from functools import partial
 from typing import NamedTuple
 
-from dynafs.admission.reservation import Reservation
-from dynafs.files import FileName, Version
-from dynafs.gateway import FileGateway
+from dynafs.cluster.admission.reservation import Reservation
+from dynafs.core.files import FileName, Version
 from dynafs.http.connections.feeder import STEP_BYTES, Feeder, TakeTurn
 from dynafs.http.connections.outflow import Outflow
+from dynafs.objects.gateway import FileGateway
 
 
 class LoadedBody(NamedTuple):

@@ -16,10 +16,10 @@ from typing import Generic, Protocol, TypeVar
 
 import msgspec
 
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.conditions import Conditions, Validators, needs_contents
+from dynafs.core.files.ranges import ByteRange, parse_ranges
 from dynafs.errors import DynafsError, RangeNotSatisfiable
-from dynafs.files import FileName, Version
-from dynafs.files.conditions import Conditions, Validators, needs_contents
-from dynafs.files.ranges import ByteRange, parse_ranges
 from dynafs.http.access.callers import Caller
 from dynafs.http.bucket_errors import with_bucket
 from dynafs.http.connections.connection import ClientConnection

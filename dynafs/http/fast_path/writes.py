@@ -10,8 +10,8 @@ import msgspec
 from multidict import CIMultiDictProxy
 
 from dynafs.api.headers import CONTEXT, ENCRYPTION, METADATA_PREFIX, SESSION
+from dynafs.core.files.version import HEADER_FIELDS
 from dynafs.errors import BodyIncomplete
-from dynafs.files.version import HEADER_FIELDS
 from dynafs.http import request_keys
 from dynafs.http.fast_path.header_section import FRAMING_FIELDS, KEPT_SIZE_BYTES_MAX, SectionParser
 from dynafs.http.fast_path.reads import FILE_LINE, S3_LINE

@@ -3,9 +3,9 @@
 from aiohttp import web
 
 from dynafs.api.acls import AclChange, AclModeChange, BucketFileAcls, FileAcl
+from dynafs.core.files import FileName
+from dynafs.core.files.acls import PUBLIC_READ, acl_of, block_of, mode_of, refuser_of
 from dynafs.errors import PublicAccessBlocked, RequestInvalid
-from dynafs.files import FileName
-from dynafs.files.acls import PUBLIC_READ, acl_of, block_of, mode_of, refuser_of
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.acls import check_may_set, reading_acl, replace_acl
 from dynafs.http.native.queries import AclQuery

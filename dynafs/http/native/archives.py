@@ -7,12 +7,13 @@ from urllib.parse import quote
 import msgspec
 from aiohttp import web
 
-from dynafs.access import Action
+from dynafs.core.access import Action
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.envelope import Envelope
+from dynafs.core.files.name import folders_of
+from dynafs.core.files.ranges import ByteRange
+from dynafs.core.wire import features
 from dynafs.errors import CustomerKeyRequired, NotFound, RequestInvalid
-from dynafs.files import FileName, Version
-from dynafs.files.envelope import Envelope
-from dynafs.files.name import folders_of
-from dynafs.files.ranges import ByteRange
 from dynafs.http.access.audit import NOTE_READ
 from dynafs.http.access.conditions import (
     VERSION_ID,
@@ -26,7 +27,6 @@ from dynafs.http.native.queries import ArchiveQuery
 from dynafs.http.native.zip_stream import ZipStream
 from dynafs.http.routing.route import Call
 from dynafs.services import Services
-from dynafs.wire import features
 
 #: Files in one archive: its directory is kept in memory until the end.
 FILES_MAX = 100_000

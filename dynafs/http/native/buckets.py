@@ -8,27 +8,23 @@ import msgspec
 from aiohttp import web
 from msgspec import UNSET
 
-from dynafs.access import Action, BucketRight
-from dynafs.access.policy.bucket_rules import rules_of
-from dynafs.access.policy.visitors import admits_visitors
 from dynafs.api.buckets import Bucket, Buckets, NewBucket, QuorumChange
 from dynafs.api.files import BucketPage, FilePage
 from dynafs.api.older_clients import is_older_client
 from dynafs.api.sizes import parse_size_bytes
-from dynafs.catalog.bucket_settings import setting_etag
-from dynafs.catalog.tolerance import tolerance_of
-from dynafs.catalog.versions import start_after
+from dynafs.core.access import Action, BucketRight
+from dynafs.core.access.policy.bucket_rules import rules_of
+from dynafs.core.access.policy.visitors import admits_visitors
+from dynafs.core.files import StoredPolicy
+from dynafs.core.files.cors import SETTING as CORS
+from dynafs.core.files.cors import Cors
+from dynafs.core.files.lifecycle import NO_RULES, Lifecycle
+from dynafs.core.files.lifecycle import SETTING as LIFECYCLE
+from dynafs.core.files.name import check_bucket, common_prefix
+from dynafs.core.files.quota import COUNTS_UPLOADS, Quota
+from dynafs.core.files.versioning import Versioning, versioning_of
+from dynafs.core.files.website import SETTING as WEBSITE
 from dynafs.errors import NotFound, ReadQuorumLost, RequestInvalid
-from dynafs.files import StoredPolicy
-from dynafs.files.cors import SETTING as CORS
-from dynafs.files.cors import Cors
-from dynafs.files.lifecycle import NO_RULES, Lifecycle
-from dynafs.files.lifecycle import SETTING as LIFECYCLE
-from dynafs.files.name import check_bucket, common_prefix
-from dynafs.files.quota import COUNTS_UPLOADS, Quota
-from dynafs.files.versioning import Versioning, versioning_of
-from dynafs.files.website import SETTING as WEBSITE
-from dynafs.gateway import QuorumOverride
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.access.callers import made_by
 from dynafs.http.access.conditions import (
@@ -45,7 +41,11 @@ from dynafs.http.responses import json_response, listed_file
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call
 from dynafs.http.website.hosts import SiteHosts
-from dynafs.ports import Usage
+from dynafs.local.ports import Usage
+from dynafs.objects.catalog.bucket_settings import setting_etag
+from dynafs.objects.catalog.tolerance import tolerance_of
+from dynafs.objects.catalog.versions import start_after
+from dynafs.objects.gateway import QuorumOverride
 from dynafs.services import Services
 
 

@@ -4,10 +4,10 @@ import time
 
 from aiohttp import web
 
+from dynafs.core.files.conditions import Validators, needs_contents, select_ranges
+from dynafs.core.files.manifest import CHUNK_ID_SIZE_BYTES
+from dynafs.core.files.ranges import ByteRange
 from dynafs.errors import NotFound, RequestInvalid
-from dynafs.files.conditions import Validators, needs_contents, select_ranges
-from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES
-from dynafs.files.ranges import ByteRange
 from dynafs.http.connections.outflow import Outflow
 from dynafs.http.download import whole
 from dynafs.http.fields import conditions_of

@@ -6,15 +6,14 @@ from aiohttp import web
 from msgspec import UNSET
 from multidict import CIMultiDict
 
-from dynafs.access import Action
 from dynafs.api.deletes import DeleteResult, DeleteResults, FilesToDelete, FileToDelete
 from dynafs.api.errors import ErrorDetail
 from dynafs.api.headers import CONTEXT, SESSION
+from dynafs.core.access import Action
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.history.changes import Purge
+from dynafs.core.wire.session_token import OwnWrite
 from dynafs.errors import DynafsError, RequestInvalid
-from dynafs.files import FileName, Version
-from dynafs.files.history.changes import Purge
-from dynafs.gateway import QuorumOverride, Write
-from dynafs.gateway.deletion import Removal
 from dynafs.http import request_keys
 from dynafs.http.access.audit import DETAILS, subject_of
 from dynafs.http.access.conditions import precondition_facts
@@ -28,8 +27,9 @@ from dynafs.http.native.queries import QuorumQuery
 from dynafs.http.own_writes import sent_token
 from dynafs.http.responses import json_response
 from dynafs.http.routing.route import Call
+from dynafs.objects.gateway import QuorumOverride, Write
+from dynafs.objects.gateway.deletion import Removal
 from dynafs.services import Services
-from dynafs.wire.session_token import OwnWrite
 
 _Call = Call[str, QuorumQuery, FilesToDelete]
 #: What may stand between the quotes of an entity tag (RFC 9110 section 8.8.3).

@@ -4,11 +4,10 @@ import asyncio
 import time
 from functools import partial
 
-from dynafs.access import Action
-from dynafs.access.session import limit_of
+from dynafs.core.access import Action
+from dynafs.core.access.session import limit_of
+from dynafs.core.files import FileName, Version
 from dynafs.errors import DynafsError, Forbidden, NameInvalid, NotFound, Unauthorized
-from dynafs.events.event import Actor
-from dynafs.files import FileName, Version
 from dynafs.http.access.callers import Caller, Callers
 from dynafs.http.access.origins import Gatekeeper
 from dynafs.http.access.permissions import Access
@@ -31,6 +30,7 @@ from dynafs.http.native.permissions import access_of
 from dynafs.http.recording.record import RequestRecord, Subject
 from dynafs.http.request import OBJECTS
 from dynafs.http.routing.parameters import file_name
+from dynafs.objects.events.event import Actor
 from dynafs.services import Services
 
 _FILES = "/v1/files/"

@@ -14,13 +14,12 @@ from urllib.parse import quote
 import msgspec
 from aiohttp import web
 
-from dynafs.access import Action
-from dynafs.admission.reservation import Client
 from dynafs.api.headers import CONTEXT, SESSION, VERSION
+from dynafs.cluster.admission.reservation import Client
+from dynafs.core.access import Action
+from dynafs.core.files import FileName, Record, Version
+from dynafs.core.wire.session_token import SessionToken
 from dynafs.errors import DynafsError, NotFound, RequestInvalid
-from dynafs.events.event import FindActor
-from dynafs.files import FileName, Record, Version
-from dynafs.gateway import BodyInfo, QuorumOverride, Write, Written
 from dynafs.http.access.audit import subject_of
 from dynafs.http.access.callers import Caller, share_of
 from dynafs.http.bodies import body_of
@@ -44,8 +43,9 @@ from dynafs.http.responses import (
 )
 from dynafs.http.routing.route import Call
 from dynafs.http.upload_headers import content_type_of
+from dynafs.objects.events.event import FindActor
+from dynafs.objects.gateway import BodyInfo, QuorumOverride, Write, Written
 from dynafs.services import Services
-from dynafs.wire.session_token import SessionToken
 
 #: Types that other sites may embed: media, which are often stored without a type. No browser runs them as a script.
 _EMBEDDABLE = ("image/", "audio/", "video/", "application/ogg", "application/octet-stream", "binary/octet-stream")

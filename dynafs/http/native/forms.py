@@ -4,13 +4,14 @@ from typing import NamedTuple
 
 from aiohttp import web
 
-from dynafs.access import Action
 from dynafs.api.files import StoredFile, StoredFiles
 from dynafs.api.headers import CONTEXT, ENCRYPTION, METADATA_PREFIX, SESSION
+from dynafs.core.access import Action
+from dynafs.core.files import FileName
+from dynafs.core.files.name import check_bucket
+from dynafs.core.files.notifications import POST
+from dynafs.core.wire.session_token import OwnWrite
 from dynafs.errors import DynafsError, NameInvalid, RequestInvalid
-from dynafs.files import FileName
-from dynafs.files.name import check_bucket
-from dynafs.files.notifications import POST
 from dynafs.http.access.audit import DETAILS, subject_of
 from dynafs.http.access.callers import share_of
 from dynafs.http.access.conditions import (
@@ -31,7 +32,6 @@ from dynafs.http.routing.parameters import decoded
 from dynafs.http.routing.route import Call
 from dynafs.http.upload_headers import metadata_of
 from dynafs.services import Services
-from dynafs.wire.session_token import OwnWrite
 
 #: Header fields about one file, {lower case: name}. On the request of a form it would be unclear of which.
 _OF_ONE_FILE = {

@@ -1,8 +1,8 @@
 """Header fields that routes of files and chunks read, for the OpenAPI document."""
 
 from dynafs.api.headers import FORMAT, SPEC_FORMAT
-from dynafs.files.ranges import RANGE_COUNT_MAX
-from dynafs.files.version import HEADER_FIELDS
+from dynafs.core.files.ranges import RANGE_COUNT_MAX
+from dynafs.core.files.version import HEADER_FIELDS
 from dynafs.http.request_keys import FIELD, KEY_LENGTH_MAX
 from dynafs.http.routing.route import HeaderField
 from dynafs.http.upload_headers import METADATA_SIZE_BYTES_MAX

@@ -2,9 +2,9 @@
 
 from aiohttp import web
 
-from dynafs.access import Action
 from dynafs.api.lifecycle import RuleProposal
-from dynafs.files.lifecycle import Lifecycle
+from dynafs.core.access import Action
+from dynafs.core.files.lifecycle import Lifecycle
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call

@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from msgspec import UNSET, UnsetType
 
-from dynafs.access.missing_buckets import SUGGESTIONS_MAX, missing_warning
+from dynafs.core.access.missing_buckets import SUGGESTIONS_MAX, missing_warning
 from dynafs.errors import DynafsError, NotFound
 from dynafs.errors.spelling import COMPARED_MAX
 from dynafs.services import Services

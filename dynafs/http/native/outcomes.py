@@ -3,12 +3,12 @@
 from aiohttp import web
 
 from dynafs.api.outcomes import Outcome
-from dynafs.contents.outcomes import RequestKey
 from dynafs.errors import OutcomeUnknown, RequestUnderWay
 from dynafs.http.request_keys import check_key
 from dynafs.http.responses import json_response, stored_file
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call
+from dynafs.objects.contents.outcomes import RequestKey
 from dynafs.services import Services
 
 

@@ -2,12 +2,11 @@
 
 import time
 
-from dynafs.access import Action
-from dynafs.access.policy.condition_keys import SIGNATURE_AGE
-from dynafs.access.signed_url import SIGNED_AT
-from dynafs.files import Version
-from dynafs.files.acls import PRIVATE, acl_of
-from dynafs.gateway import Attributes
+from dynafs.core.access import Action
+from dynafs.core.access.policy.condition_keys import SIGNATURE_AGE
+from dynafs.core.access.signed_url import SIGNED_AT
+from dynafs.core.files import Version
+from dynafs.core.files.acls import PRIVATE, acl_of
 from dynafs.http.access.callers import Caller
 from dynafs.http.access.conditions import (
     AUTH_TYPE,
@@ -25,6 +24,7 @@ from dynafs.http.access.proxies import Peer
 from dynafs.http.fields import Headers
 from dynafs.http.routing.parameters import query_pairs
 from dynafs.http.upload_headers import metadata_of
+from dynafs.objects.gateway import Attributes
 from dynafs.services import Services
 
 

@@ -6,10 +6,10 @@ import msgspec
 from msgspec import Meta
 
 from dynafs.api.scalars import BucketName, BytesPerS, PastTime, VersionId
-from dynafs.files.manifest import PAGE_CHUNKS
-from dynafs.files.name import BUCKET_PATTERN
-from dynafs.files.notifications import CREATED, REMOVED
-from dynafs.ring.names import NODE_PATTERN
+from dynafs.core.files.manifest import PAGE_CHUNKS
+from dynafs.core.files.name import BUCKET_PATTERN
+from dynafs.core.files.notifications import CREATED, REMOVED
+from dynafs.core.ring.names import NODE_PATTERN
 
 #: A JSON string without escapes.
 _QUOTED = r'"[^"\\\x00-\x1f]*"'

@@ -9,7 +9,6 @@ from typing import Any, cast
 
 import msgspec
 
-from dynafs.access import Action
 from dynafs.api.acls import AclChange, AclModeChange, BucketFileAcls, FileAcl
 from dynafs.api.buckets import Bucket, Buckets, NewBucketBody, QuorumChange
 from dynafs.api.deletes import DELETES_SIZE_BYTES_MAX, DeleteResults, FilesToDelete
@@ -68,10 +67,11 @@ from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec, SpecOutcome
 from dynafs.api.tags import FileTags, Tags
 from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPage, UploadPart
 from dynafs.api.versions import BucketVersioning, RestoreProgress, RestoreRequest, VersioningChange, VersionPage
-from dynafs.files.cors import Cors
-from dynafs.files.lifecycle import Lifecycle
-from dynafs.files.quota import Quota
-from dynafs.files.website import Website
+from dynafs.core.access import Action
+from dynafs.core.files.cors import Cors
+from dynafs.core.files.lifecycle import Lifecycle
+from dynafs.core.files.quota import Quota
+from dynafs.core.files.website import Website
 from dynafs.http.native import queries
 from dynafs.http.native.acls import AclRoutes
 from dynafs.http.native.archives import ArchiveRoutes

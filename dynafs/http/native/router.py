@@ -7,7 +7,7 @@ from urllib.parse import unquote
 
 from aiohttp import web
 
-from dynafs.access import Action
+from dynafs.core.access import Action
 from dynafs.errors import DynafsError, MethodNotAllowed, NotFound
 from dynafs.http.access.audit import DETAILS, SUBJECT, subject_of
 from dynafs.http.access.callers import Caller, without_signature

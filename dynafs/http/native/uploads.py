@@ -7,15 +7,14 @@ from aiohttp import web
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from dynafs.access import Action
 from dynafs.api.files import StoredFile
 from dynafs.api.headers import ENCRYPTION, SESSION
 from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPage, UploadPart
-from dynafs.causality import Stamp
+from dynafs.core.access import Action
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.content_type import guess_content_type
 from dynafs.errors import NotFound, RequestInvalid
-from dynafs.files import FileName, Version
-from dynafs.files.content_type import guess_content_type
-from dynafs.gateway import Attributes, BodyInfo, CopySource, Write
 from dynafs.http.access.audit import subject_of
 from dynafs.http.access.callers import share_of
 from dynafs.http.access.conditions import (
@@ -39,9 +38,10 @@ from dynafs.http.responses import json_response, stored_file
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call
 from dynafs.http.upload_headers import check_content_type, check_user_metadata, expected_digests
-from dynafs.multipart.open_uploads import OpenUpload
-from dynafs.multipart.upload_records import LIFETIME_S, UploadSession
-from dynafs.multipart.upload_sessions import PARTS_MAX
+from dynafs.objects.gateway import Attributes, BodyInfo, CopySource, Write
+from dynafs.objects.multipart.open_uploads import OpenUpload
+from dynafs.objects.multipart.upload_records import LIFETIME_S, UploadSession
+from dynafs.objects.multipart.upload_sessions import PARTS_MAX
 from dynafs.services import Services
 
 ID_PATTERN = re.compile(r"[0-9a-f]{24}")

@@ -2,14 +2,14 @@
 
 from aiohttp import web
 
-from dynafs.catalog.bucket_settings import setting_etag
-from dynafs.files.website import SETTING, Website, website_of
+from dynafs.core.files.website import SETTING, Website, website_of
+from dynafs.core.wire import features
 from dynafs.http.fields import write_condition_of
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
+from dynafs.objects.catalog.bucket_settings import setting_etag
 from dynafs.services import Services
-from dynafs.wire import features
 
 
 class WebsiteRoutes:

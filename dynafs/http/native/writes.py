@@ -1,19 +1,19 @@
 """What the header fields of a native request say about a write."""
 
-from dynafs.admission.reservation import Client
 from dynafs.api.files import BY_MASTER_KEY
 from dynafs.api.headers import ENCRYPTION
-from dynafs.contents.outcomes import RequestKey
+from dynafs.cluster.admission.reservation import Client
+from dynafs.core.files import FileName
 from dynafs.errors import RequestInvalid
-from dynafs.files import FileName
-from dynafs.gateway import SSE_S3, BodyInfo, Encryption, QuorumOverride, Write
-from dynafs.gateway.requests import NO_OVERRIDE
 from dynafs.http.access.permissions import Access
 from dynafs.http.acls import acl_field_of_merge
 from dynafs.http.fields import Headers, write_condition_of
 from dynafs.http.native.queries import QuorumQuery
 from dynafs.http.routing.parameters import context_of
 from dynafs.http.upload_headers import content_type_of, expected_digests, metadata_of
+from dynafs.objects.contents.outcomes import RequestKey
+from dynafs.objects.gateway import SSE_S3, BodyInfo, Encryption, QuorumOverride, Write
+from dynafs.objects.gateway.requests import NO_OVERRIDE
 
 
 async def write_of(

@@ -6,16 +6,16 @@ from typing import NamedTuple
 
 import msgspec
 
-from dynafs.access import AccessKey, Right
-from dynafs.access.role_warnings import literal_stars
-from dynafs.access.session import Terms, binding_of
-from dynafs.access.web_identity import NAMES, is_revoked, kept_claims
-from dynafs.catalog.access_keys import LIFETIME_S
-from dynafs.catalog.sessions import KnownSession
+from dynafs.cluster.jobs.tasks import SharedTasks
+from dynafs.core.access import AccessKey, Right
+from dynafs.core.access.role_warnings import literal_stars
+from dynafs.core.access.session import Terms, binding_of
+from dynafs.core.access.web_identity import NAMES, is_revoked, kept_claims
 from dynafs.errors import Forbidden, IdentityTokenInvalid, NotFound, ProviderUnavailable
 from dynafs.http.oidc.provider_client import ProviderClient
 from dynafs.http.oidc.tokens import Token
-from dynafs.jobs.tasks import SharedTasks
+from dynafs.objects.catalog.access_keys import LIFETIME_S
+from dynafs.objects.catalog.sessions import KnownSession
 from dynafs.services import Services
 
 #: Of one user. Each request of a session checks all of them.

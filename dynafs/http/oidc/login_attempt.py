@@ -11,10 +11,10 @@ import re
 from hashlib import sha256
 from urllib.parse import quote, urlencode
 
-from dynafs.access.provider import Provider
+from dynafs.core.access.provider import Provider
+from dynafs.core.wire.hashing import mac_of
 from dynafs.errors import Unauthorized
-from dynafs.ports import Clock
-from dynafs.wire.hashing import mac_of
+from dynafs.local.ports import Clock
 
 LIFETIME_S = 600
 _COOKIE = re.compile(r"(?:^|; ?)dynafs-login=([0-9]{1,12}\.[0-9a-f]{64})(?=;|$)")

@@ -10,14 +10,14 @@ from urllib.parse import quote
 import aiohttp
 import msgspec
 
-from dynafs.access.provider import Provider, is_protected
+from dynafs.cluster.jobs.tasks import note_failure
 from dynafs.config import OutboundSettings
+from dynafs.core.access.provider import Provider, is_protected
 from dynafs.errors import IdentityTokenInvalid, ProviderUnavailable
 from dynafs.http.oidc.tokens import Token
 from dynafs.http.outbound import DIRECT, proxy_failure, proxy_for
-from dynafs.jobs.tasks import note_failure
-from dynafs.observe.events import get_logger
-from dynafs.ports import Clock
+from dynafs.local.observe.events import get_logger
+from dynafs.local.ports import Clock
 
 log = get_logger()
 

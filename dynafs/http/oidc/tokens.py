@@ -8,7 +8,7 @@ from typing import Any, NamedTuple, Self
 
 import msgspec
 
-from dynafs.access.provider import Provider
+from dynafs.core.access.provider import Provider
 from dynafs.errors import IdentityTokenExpired, IdentityTokenInvalid
 
 #: Amazon's limit.

@@ -13,8 +13,8 @@ from typing import NamedTuple
 from aiohttp import web
 from blake3 import blake3
 
+from dynafs.core.files.name import NOT_FOR_S3, S3_BUCKET_PATTERN
 from dynafs.errors import NotFound
-from dynafs.files.name import NOT_FOR_S3, S3_BUCKET_PATTERN
 
 PREFIX = "/ui/"
 #: What leads to the console from outside of it.

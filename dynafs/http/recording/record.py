@@ -2,8 +2,8 @@
 
 import msgspec
 
+from dynafs.core.files import FileName, Version
 from dynafs.errors import DynafsError, RateLimited, Unauthorized
-from dynafs.files import FileName, Version
 from dynafs.http.access.callers import Caller
 from dynafs.http.access.proxies import Peer
 from dynafs.http.dialect import Dialect

@@ -2,9 +2,9 @@
 
 from datetime import UTC, datetime
 
-from dynafs.access.session import SessionKey
 from dynafs.api.operating.trace import Api, TracedRequest
 from dynafs.config import Settings
+from dynafs.core.access.session import SessionKey
 from dynafs.http.access.callers import CONSOLE_HEADER
 from dynafs.http.access.proxies import client_address
 from dynafs.http.access.session import SESSION_COOKIE

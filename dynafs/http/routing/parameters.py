@@ -10,10 +10,10 @@ import msgspec
 from msgspec import inspect
 
 from dynafs.api.headers import CONTEXT
+from dynafs.core.files import FileName
+from dynafs.core.wire.context_token import ContextTokens
 from dynafs.errors import NameInvalid, RequestInvalid
-from dynafs.files import FileName
 from dynafs.services import Services
-from dynafs.wire.context_token import ContextTokens
 
 QUERY_FIELDS_MAX = 32
 #: Digits of the longest number that a query may hold.

@@ -6,7 +6,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 
 from aiohttp import web
 
-from dynafs.access import Action
+from dynafs.core.access import Action
 from dynafs.http.access.callers import Caller
 from dynafs.http.access.permissions import Access
 from dynafs.http.routing.parameters import NoQuery

@@ -6,7 +6,7 @@ from typing import NoReturn
 
 import msgspec
 
-from dynafs.access.signature_v4 import SESSION_TOKEN, UNSIGNED, signing_key
+from dynafs.core.access.signature_v4 import SESSION_TOKEN, UNSIGNED, signing_key
 from dynafs.errors import RequestInvalid, Unauthorized
 from dynafs.http.access.callers import Caller, Callers
 from dynafs.http.fields import Headers

@@ -14,11 +14,10 @@ from typing import cast
 import msgspec
 from multidict import istr
 
-from dynafs.access.signature_v4 import UNSIGNED
-from dynafs.admission.budget import ByteBudget
-from dynafs.contents.digests import ExpectedDigest
+from dynafs.cluster.admission.budget import ByteBudget
+from dynafs.core.access.signature_v4 import UNSIGNED
+from dynafs.core.files.version import CHECKSUM_TYPE_FIELD, checksum_field
 from dynafs.errors import BodyIncomplete, DigestMismatch
-from dynafs.files.version import CHECKSUM_TYPE_FIELD, checksum_field
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.fields import Headers
@@ -27,7 +26,8 @@ from dynafs.http.s3.checksums import SIZES_BYTES, new_checksum
 from dynafs.http.s3.chunked import ChunkedDecoder, ChunkSigner
 from dynafs.http.s3.documents import SIZE_BYTES_MAX
 from dynafs.http.s3.errors import S3Error
-from dynafs.threads.pool import compute
+from dynafs.local.threads.pool import compute
+from dynafs.objects.contents.digests import ExpectedDigest
 
 SIGNED_CHUNKS = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"
 #: {value of X-Amz-Content-Sha256: (whether chunks are signed, whether trailers follow)}

@@ -5,13 +5,12 @@ from collections.abc import Mapping
 
 from aiohttp import web
 
-from dynafs.access import Action
-from dynafs.catalog.bucket_settings import stored_setting
+from dynafs.core.access import Action
+from dynafs.core.files.bucket_fields import created_ms
+from dynafs.core.files.name import S3_BUCKET_PATTERN
+from dynafs.core.files.tags import BUCKET_TAGS_MAX
+from dynafs.core.files.tags import SETTING as TAGS
 from dynafs.errors import BucketNotEmpty, NotFound
-from dynafs.files.bucket_fields import created_ms
-from dynafs.files.name import S3_BUCKET_PATTERN
-from dynafs.files.tags import BUCKET_TAGS_MAX
-from dynafs.files.tags import SETTING as TAGS
 from dynafs.http.access.callers import made_by
 from dynafs.http.access.conditions import listing_facts
 from dynafs.http.s3.authentication import DEFAULT_REGION
@@ -22,6 +21,7 @@ from dynafs.http.s3.subresources.acl import public_rights
 from dynafs.http.s3.subresources.ownership import check_has_acl, given_ownership
 from dynafs.http.s3.subresources.public_access_block import set_public_rights
 from dynafs.http.s3.subresources.tags import tags_in
+from dynafs.objects.catalog.bucket_settings import stored_setting
 from dynafs.services import Services
 
 #: {subresource: code of the error that says that a bucket has none, or the document that says so}

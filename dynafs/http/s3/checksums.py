@@ -9,8 +9,8 @@ from typing import Any, Protocol
 
 from crc32c import crc32c
 
+from dynafs.core.wire.crc import CRC32C, joined_crc
 from dynafs.http.s3.errors import S3Error
-from dynafs.wire.crc import CRC32C, joined_crc
 
 try:
     from awscrt import checksums as awscrt

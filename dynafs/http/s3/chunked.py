@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from hashlib import sha256
 from hmac import compare_digest
 
-from dynafs.access.signature_v4 import ALGORITHM, Scope, sign
+from dynafs.core.access.signature_v4 import ALGORITHM, Scope, sign
 from dynafs.errors import BodyIncomplete
 from dynafs.http.s3.errors import S3Error, SignatureRefused
 from dynafs.http.s3.signature import EMPTY_SHA256

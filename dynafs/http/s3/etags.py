@@ -8,9 +8,9 @@ is removed from requests. No multipart upload has zero parts, so the suffix is n
 import re
 from collections.abc import Sequence
 
-from dynafs.files import Version
-from dynafs.files.conditions import NOT_MD5, unmarked
-from dynafs.files.version import ETAG_DIGEST
+from dynafs.core.files import Version
+from dynafs.core.files.conditions import NOT_MD5, unmarked
+from dynafs.core.files.version import ETAG_DIGEST
 
 _BARE_TAG = re.compile(r'[^"*,\s]+')
 

@@ -24,12 +24,11 @@ import msgspec
 from msgspec.structs import replace
 from multidict import CIMultiDict
 
-from dynafs.access import Action
 from dynafs.api.headers import ATTRIBUTES_IN_BODY, EXACT_VALUES
-from dynafs.files import Version
-from dynafs.files.encoded_words import decoded
-from dynafs.files.version import HEADER_FIELDS, TAGS_FIELD
-from dynafs.gateway import Attributes
+from dynafs.core.access import Action
+from dynafs.core.files import Version
+from dynafs.core.files.encoded_words import decoded
+from dynafs.core.files.version import HEADER_FIELDS, TAGS_FIELD
 from dynafs.http.access.conditions import metadata_facts, tag_facts
 from dynafs.http.fields import Headers
 from dynafs.http.s3.call import META_PREFIX, S3Call, attributes_of
@@ -39,6 +38,7 @@ from dynafs.http.s3.permissions import CHECKED_ELSEWHERE
 from dynafs.http.s3.subresources.tags import HEADER as TAGS_HEADER
 from dynafs.http.s3.subresources.tags import given_field
 from dynafs.http.upload_headers import METADATA_SIZE_BYTES_MAX
+from dynafs.objects.gateway import Attributes
 from dynafs.services import Services
 
 _STORED = frozenset(name.lower() for name in (*HEADER_FIELDS, "Content-Type", TAGS_HEADER))

@@ -8,9 +8,9 @@ checks and handlers. Here, "fields" are response headers.
 from collections.abc import Mapping
 from typing import Protocol
 
-from dynafs.access import Action
+from dynafs.core.access import Action
+from dynafs.core.files import FileName
 from dynafs.errors import DynafsError, NotFound
-from dynafs.files import FileName
 from dynafs.http.access.callers import Callers
 from dynafs.http.exchange import Exchange
 from dynafs.http.fast_path.header_section import head_size_bytes_max

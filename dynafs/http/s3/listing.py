@@ -11,12 +11,11 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
-from dynafs.access import Action
-from dynafs.admission.tickets import next_turn
-from dynafs.catalog.row_pages import BEHIND
-from dynafs.files import FileName, Version
-from dynafs.files.acls import acl_of
-from dynafs.files.name import PATH_SIZE_BYTES_MAX, common_prefix
+from dynafs.cluster.admission.tickets import next_turn
+from dynafs.core.access import Action
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.acls import acl_of
+from dynafs.core.files.name import PATH_SIZE_BYTES_MAX, common_prefix
 from dynafs.http.access.listing_slot import in_listing_slot
 from dynafs.http.acls import visible_acl
 from dynafs.http.fast_path.ready import ReadyResponse
@@ -26,6 +25,7 @@ from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.etags import listed_etags
 from dynafs.http.s3.minio import listed_metadata
 from dynafs.http.s3.versions import action_on
+from dynafs.objects.catalog.row_pages import BEHIND
 from dynafs.services import Services
 
 KEYS_MAX = 1000

@@ -4,11 +4,11 @@ import re
 from collections.abc import Mapping
 from urllib.parse import quote, urlencode
 
+from dynafs.core.files import Version
+from dynafs.core.files.encoded_words import encoded
+from dynafs.core.files.tags import tags_of
+from dynafs.core.files.version import HEADER_FIELDS
 from dynafs.errors import NotFound
-from dynafs.files import Version
-from dynafs.files.encoded_words import encoded
-from dynafs.files.tags import tags_of
-from dynafs.files.version import HEADER_FIELDS
 from dynafs.http.s3.call import META_PREFIX
 from dynafs.http.s3.documents import rendered
 from dynafs.http.s3.errors import S3Error

@@ -7,8 +7,8 @@ Amazon, the signature is left out: with it, the error of a presigned URL would b
 
 import re
 
-from dynafs.access.session import ID_PREFIX
-from dynafs.access.signature_v4 import SESSION_TOKEN, canonical_query, canonical_request, string_to_sign
+from dynafs.core.access.session import ID_PREFIX
+from dynafs.core.access.signature_v4 import SESSION_TOKEN, canonical_query, canonical_request, string_to_sign
 from dynafs.http.s3.header_names import CUSTOMER, SOURCE_CUSTOMER
 from dynafs.http.s3.old_signature import OldClaim
 from dynafs.http.s3.parsing import S3Request

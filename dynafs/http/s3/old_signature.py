@@ -9,13 +9,13 @@ from base64 import b64encode
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from dynafs.access.signature_v4 import SKEW_S_MAX
+from dynafs.core.access.signature_v4 import SKEW_S_MAX
+from dynafs.core.wire.hashing import mac_of
 from dynafs.http.fields import Headers
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.header_names import CUSTOMER, HOLDERS_KEY
 from dynafs.http.s3.parsing import V2_PREFIX, S3Request, Scheme
 from dynafs.http.s3.signature import read_date
-from dynafs.wire.hashing import mac_of
 
 #: Query fields that are signed.
 _SUBRESOURCES = frozenset({

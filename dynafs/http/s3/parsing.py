@@ -14,9 +14,9 @@ from urllib.parse import unquote_to_bytes
 import msgspec
 from multidict import CIMultiDict
 
-from dynafs.access.signature_v4 import QUERY_FIELDS_CACHED_MAX
+from dynafs.core.access.signature_v4 import QUERY_FIELDS_CACHED_MAX
+from dynafs.core.files.version import HEADER_FIELDS
 from dynafs.errors import NameInvalid
-from dynafs.files.version import HEADER_FIELDS
 from dynafs.http.access.origins import origin_form
 from dynafs.http.fields import TOKEN, Headers, check_single
 from dynafs.http.forwarded import forwarded_part

@@ -5,8 +5,8 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from dynafs.access.policy.condition_keys import CREATES_FILE, SIGNATURE_AGE, TLS_VERSION
-from dynafs.access.signature_v4 import ALGORITHM, UNSIGNED
+from dynafs.core.access.policy.condition_keys import CREATES_FILE, SIGNATURE_AGE, TLS_VERSION
+from dynafs.core.access.signature_v4 import ALGORITHM, UNSIGNED
 from dynafs.http.access import conditions
 from dynafs.http.access.callers import Caller
 from dynafs.http.access.conditions import (

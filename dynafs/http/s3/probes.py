@@ -8,7 +8,7 @@ import asyncio
 
 from aiohttp import web
 
-from dynafs.access import Action
+from dynafs.core.access import Action
 from dynafs.errors import DynafsError, Overloaded
 from dynafs.http.access.callers import Callers
 from dynafs.http.access.proxies import Peer

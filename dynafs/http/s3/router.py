@@ -13,10 +13,10 @@ import msgspec
 from aiohttp import web
 from msgspec.structs import replace
 
-from dynafs.access import Action
 from dynafs.api.headers import ATTRIBUTES_IN_BODY
+from dynafs.core.access import Action
+from dynafs.core.files import notifications, website
 from dynafs.errors import DynafsError, MethodNotAllowed
-from dynafs.files import notifications, website
 from dynafs.http.access.conditions import METADATA, REQUEST_TAG
 from dynafs.http.access.permissions import Access
 from dynafs.http.heartbeat import HEARTBEAT

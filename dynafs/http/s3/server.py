@@ -37,7 +37,7 @@ from dynafs.http.s3.probes import is_probe, probe_response, wait_for_start
 from dynafs.http.s3.router import S3Router, route_of
 from dynafs.http.s3.subresources.cors import Pages
 from dynafs.http.wrong_port import way_to_console, way_to_native
-from dynafs.observe.metrics import READINESS_PROBE
+from dynafs.local.observe.metrics import READINESS_PROBE
 from dynafs.services import Services
 
 #: Header fields for the script of the web page that sent a request.

@@ -25,7 +25,7 @@ from urllib.parse import quote, unquote_to_bytes
 
 import msgspec
 
-from dynafs.access.signature_v4 import (
+from dynafs.core.access.signature_v4 import (
     ALGORITHM,
     DATE_FORMAT,
     QUERY_FIELDS_CACHED_MAX,

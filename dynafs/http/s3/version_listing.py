@@ -2,10 +2,8 @@
 
 from aiohttp import web
 
-from dynafs.admission.tickets import next_turn
-from dynafs.catalog.listing import SHARED_ROWS_MAX
-from dynafs.files.history.ids import NULL_ID, check_version_id
-from dynafs.gateway.history import ListedVersion, Position, VersionListing
+from dynafs.cluster.admission.tickets import next_turn
+from dynafs.core.files.history.ids import NULL_ID, check_version_id
 from dynafs.http.access.listing_slot import in_listing_slot
 from dynafs.http.s3.call import S3Call, iso_time, xml_response
 from dynafs.http.s3.documents import Markup, escaped
@@ -13,6 +11,8 @@ from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.etags import shown_etag
 from dynafs.http.s3.listing import OWNER_ELEMENT, ListingQuery, metadata_of, wants_metadata
 from dynafs.http.s3.versions import is_versioned, named_version
+from dynafs.objects.catalog.listing import SHARED_ROWS_MAX
+from dynafs.objects.gateway.history import ListedVersion, Position, VersionListing
 from dynafs.services import Services
 
 

@@ -3,13 +3,13 @@
 from collections.abc import AsyncIterator, Awaitable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 
-from dynafs.access import Action
+from dynafs.core.access import Action
+from dynafs.core.files import Version
+from dynafs.core.files.history.ids import NULL_ID
 from dynafs.errors import NotFound, OutcomeUnknown, PreconditionFailed, VersionIsMarker
-from dynafs.files import Version
-from dynafs.files.history.ids import NULL_ID
-from dynafs.gateway import CopySource
 from dynafs.http.access.permissions import Access
 from dynafs.http.s3.errors import VERSION_HEADER, S3Error
+from dynafs.objects.gateway import CopySource
 from dynafs.services import Services
 
 SOURCE_VERSION_HEADER = "X-Amz-Copy-Source-Version-Id"

@@ -4,7 +4,7 @@ import socket
 from urllib.parse import urlsplit
 
 from dynafs.config import Settings, split_address
-from dynafs.files.name import BUCKET_PATTERN
+from dynafs.core.files.name import BUCKET_PATTERN
 from dynafs.http.access.origins import DEFAULT_PORTS, authority_of
 
 

@@ -5,10 +5,10 @@ from typing import NamedTuple
 
 from aiohttp import web
 
-from dynafs.access import Action
+from dynafs.core.access import Action
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.version import HEADER_FIELDS
 from dynafs.errors import DynafsError, Unauthorized
-from dynafs.files import FileName, Version
-from dynafs.files.version import HEADER_FIELDS
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.permit import PERMIT, Permit
 from dynafs.http.download import Sender, single_range

@@ -9,9 +9,9 @@ import msgspec
 from aiohttp import web
 
 from dynafs.api.headers import REQUEST_ID
+from dynafs.core.files.version import REDIRECT_FIELD
+from dynafs.core.files.website import Redirect, Visit, Website, redirect_to, website_of
 from dynafs.errors import DynafsError, MethodNotAllowed, NameInvalid, NotFound, Unauthorized
-from dynafs.files.version import REDIRECT_FIELD
-from dynafs.files.website import Redirect, Visit, Website, redirect_to, website_of
 from dynafs.http.access.audit import subject_of
 from dynafs.http.access.conditions import client_values
 from dynafs.http.access.origins import origin_form

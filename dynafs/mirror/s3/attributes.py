@@ -7,8 +7,8 @@ from datetime import datetime
 from typing import NamedTuple
 from urllib.parse import quote, urlencode
 
-from dynafs.files.content_encoding import without_framing
-from dynafs.files.encoded_words import encoded
+from dynafs.core.files.content_encoding import without_framing
+from dynafs.core.files.encoded_words import encoded
 from dynafs.mirror.s3.endpoint import RequestFailed, Response
 from dynafs.mirror.s3.folder import NULL_ID, Entry, Folder
 

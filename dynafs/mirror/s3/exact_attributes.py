@@ -5,7 +5,7 @@ from base64 import b64decode, b64encode
 from hashlib import md5
 
 from dynafs.api.headers import ATTRIBUTES_IN_BODY, EXACT_VALUES
-from dynafs.files.encoded_words import decoded
+from dynafs.core.files.encoded_words import decoded
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.attributes import META, REDIRECT, Headers, headers_of
 from dynafs.mirror.s3.endpoint import RequestFailed

@@ -1,7 +1,7 @@
 """Reads the ACL of a version."""
 
-from dynafs.files.acls import PRIVATE, PUBLIC_READ, Acl
-from dynafs.files.version import ACL_FIELD
+from dynafs.core.files.acls import PRIVATE, PUBLIC_READ, Acl
+from dynafs.core.files.version import ACL_FIELD
 from dynafs.mirror.s3.attributes import head, headers_of
 from dynafs.mirror.s3.documents import at
 from dynafs.mirror.s3.endpoint import RequestFailed

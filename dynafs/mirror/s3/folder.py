@@ -10,7 +10,7 @@ from urllib.parse import unquote_plus
 from xml.etree.ElementTree import Element, fromstring
 
 from dynafs.api.headers import FILE_ACLS
-from dynafs.files.acls import PRIVATE
+from dynafs.core.files.acls import PRIVATE
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.documents import at, each, parse
 from dynafs.mirror.s3.endpoint import Endpoint, RequestFailed, Response

@@ -2,7 +2,7 @@
 
 import re
 
-from dynafs.files.name import S3_BUCKET_PATTERN
+from dynafs.core.files.name import S3_BUCKET_PATTERN
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.folder import Folder

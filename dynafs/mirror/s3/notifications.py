@@ -4,7 +4,7 @@ Only rules for webhooks are carried. They name a webhook that each store's opera
 function of Amazon is the same one on both sides, and would get every event twice.
 """
 
-from dynafs.access.targets import target_of_arn
+from dynafs.core.access.targets import target_of_arn
 from dynafs.mirror.s3.documents import Document, at, each
 
 _QUEUE = "QueueConfiguration"

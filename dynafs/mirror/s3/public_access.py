@@ -5,7 +5,7 @@ from typing import Any
 from urllib.parse import parse_qsl
 
 from dynafs.api.headers import PUBLIC_GRANTS, PUBLIC_READS, PUBLIC_SCOPES
-from dynafs.files.version import ACL_FIELD
+from dynafs.core.files.version import ACL_FIELD
 from dynafs.mirror.options import SettingName
 from dynafs.mirror.s3 import policies
 from dynafs.mirror.s3.attributes import headers_of

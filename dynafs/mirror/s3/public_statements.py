@@ -9,8 +9,8 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from itertools import product
 
-from dynafs.access.policy.conditions import Condition, Operator
-from dynafs.access.policy.parser import VERSION
+from dynafs.core.access.policy.conditions import Condition, Operator
+from dynafs.core.access.policy.parser import VERSION
 from dynafs.mirror.s3.documents import Document, each, normalized
 from dynafs.mirror.s3.policies import has_effect, parsed
 from dynafs.mirror.s3.request_sets import RequestSpace

@@ -13,8 +13,8 @@ from ipaddress import ip_network
 from math import inf, nextafter
 from typing import NamedTuple
 
-from dynafs.access.policy.condition_keys import ANONYMOUS_USER_ID, parse_bool, parse_date, parse_number
-from dynafs.access.policy.conditions import Condition, Operator
+from dynafs.core.access.policy.condition_keys import ANONYMOUS_USER_ID, parse_bool, parse_date, parse_number
+from dynafs.core.access.policy.conditions import Condition, Operator
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3 import value_classes
 from dynafs.mirror.s3.documents import Document, at, each, normalized

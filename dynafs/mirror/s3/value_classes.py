@@ -6,7 +6,7 @@ Each function returns {test: a mask with one bit for each class that passes it},
 from collections.abc import Collection, Iterable, Mapping
 from functools import lru_cache
 
-from dynafs.access.policy.action_names import S3_ACTIONS, names_like
+from dynafs.core.access.policy.action_names import S3_ACTIONS, names_like
 
 #: Patterns with many inner wildcards have exponentially many states. This limits the places that are visited in them.
 STEPS_MAX = 1_000_000

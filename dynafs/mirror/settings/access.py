@@ -5,8 +5,8 @@ import re
 import shlex
 from typing import NamedTuple, Self
 
-from dynafs.access.actions import Action
-from dynafs.access.rights import ALLOWED_BY
+from dynafs.core.access.actions import Action
+from dynafs.core.access.rights import ALLOWED_BY
 from dynafs.mirror.s3.documents import Document
 from dynafs.mirror.s3.policies import has_effect, is_for_everyone
 from dynafs.mirror.s3.public_access import ACL_RIGHTS, WHOLE_BUCKET, Grants

@@ -5,11 +5,11 @@ If a Deny of the source closes what the target's operator has opened, only one p
 
 from typing import get_args
 
-from dynafs.access.actions import Action
-from dynafs.access.policy.action_names import names_like
-from dynafs.access.policy.patterns import Patterns, patterns_for
-from dynafs.files.acl_controls import PolicySwitch
-from dynafs.files.acls import PUBLIC_READ
+from dynafs.core.access.actions import Action
+from dynafs.core.access.policy.action_names import names_like
+from dynafs.core.access.policy.patterns import Patterns, patterns_for
+from dynafs.core.files.acl_controls import PolicySwitch
+from dynafs.core.files.acls import PUBLIC_READ
 from dynafs.mirror.context import Context
 from dynafs.mirror.inventory import Inventory
 from dynafs.mirror.options import SettingName

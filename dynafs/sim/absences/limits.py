@@ -2,8 +2,8 @@
 
 from typing import ClassVar
 
-from dynafs.ring.fragments import DATA_SLOTS
-from dynafs.ring.transition import RingState
+from dynafs.core.ring.fragments import DATA_SLOTS
+from dynafs.core.ring.transition import RingState
 from dynafs.sim.checks.history import History
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken

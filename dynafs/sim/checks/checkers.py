@@ -4,12 +4,13 @@ import math
 from collections.abc import Container, Sequence
 from typing import ClassVar, Protocol
 
-from dynafs.coordinator import chunks, records
-from dynafs.files import FileName, Version
-from dynafs.files.name import SYSTEM_BUCKETS, common_prefix
-from dynafs.ring import file_hash
-from dynafs.ring.fragments import is_fragment, slot_of, stripe_of
-from dynafs.ring.transition import Step
+from dynafs.cluster.coordinator import chunks, records
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.name import SYSTEM_BUCKETS, common_prefix
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.fragments import is_fragment, slot_of, stripe_of
+from dynafs.core.ring.transition import Step
+from dynafs.core.wire.records import decode_record
 from dynafs.sim.checks.aborts import AbortsHold
 from dynafs.sim.checks.history import History, LooseWrite, SeenListing
 from dynafs.sim.checks.leftovers import leftovers
@@ -20,7 +21,6 @@ from dynafs.sim.coding.at_rest import body_at, due_pieces
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
 from dynafs.sim.versions.checker import check_bucket
-from dynafs.wire.records import decode_record
 
 
 class Checker(Protocol):

@@ -4,11 +4,11 @@ was wrongly removed."""
 from collections.abc import Collection
 from typing import ClassVar, NamedTuple
 
-from dynafs.ring import file_hash
-from dynafs.ring.view import RingView
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.records import decode_record
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
-from dynafs.wire.records import decode_record
 
 #: {node: {key: record}}
 Records = dict[str, dict[bytes, bytes]]

@@ -3,10 +3,10 @@ would soon make the copies that the change left out."""
 
 from typing import ClassVar
 
-from dynafs.ring import Ring, file_hash, partition_of
+from dynafs.core.ring import Ring, file_hash, partition_of
+from dynafs.core.wire.records import decode_record
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
-from dynafs.wire.records import decode_record
 
 
 class CopiesMade:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from crc32c import crc32c
 
-from dynafs.files import FileName
+from dynafs.core.files import FileName
 from dynafs.sim.checks.linearizability import Operation
 from dynafs.sim.versions.log import BucketLog
 

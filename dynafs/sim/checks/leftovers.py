@@ -1,6 +1,6 @@
 """Work that a node has not finished when a run should be over."""
 
-from dynafs.observe.supervision import name_of
+from dynafs.local.observe.supervision import name_of
 from dynafs.sim.environment.world import World
 
 #: Name prefixes of tasks that run or recur as long as their node. All other tasks must end.

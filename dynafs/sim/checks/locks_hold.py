@@ -13,11 +13,11 @@ from itertools import cycle
 from typing import ClassVar
 
 from dynafs.config.sections import DAY_S
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.history.changes import Purge
+from dynafs.core.files.history.locks import NO_LOCK, Lock, RetentionMode
 from dynafs.errors import DynafsError
-from dynafs.files import FileName, Version
-from dynafs.files.history.changes import Purge
-from dynafs.files.history.locks import NO_LOCK, Lock, RetentionMode
-from dynafs.gateway import BodyInfo, Write
+from dynafs.objects.gateway import BodyInfo, Write
 from dynafs.services import Services
 from dynafs.sim.checks.history import History
 from dynafs.sim.client import CLIENT_DELAY_S, SimClient, pieces_of

@@ -2,12 +2,12 @@
 
 from typing import ClassVar
 
-from dynafs.files import FileName
-from dynafs.ring import file_hash
+from dynafs.core.files import FileName
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.records import decode_record
 from dynafs.sim.checks.history import History
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
-from dynafs.wire.records import decode_record
 
 
 class MovedFilesKept:

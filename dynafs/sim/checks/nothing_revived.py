@@ -4,14 +4,14 @@ trace, and because clients that read the newest version do not see a revived sib
 from collections import defaultdict
 from typing import ClassVar
 
-from dynafs.causality import Stamp
-from dynafs.causality.version_set import covers
-from dynafs.files import Record
-from dynafs.files.history.upkeep import is_reapable
-from dynafs.ring import file_hash
+from dynafs.core.causality import Stamp
+from dynafs.core.causality.version_set import covers
+from dynafs.core.files import Record
+from dynafs.core.files.history.upkeep import is_reapable
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.records import decode_record
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
-from dynafs.wire.records import decode_record
 
 
 class NothingRevived:

@@ -2,13 +2,13 @@
 
 from typing import ClassVar
 
+from dynafs.local.storage.chunk_checksums import is_large
+from dynafs.local.storage.directory import COMPRESSED_CHUNKS_FORMAT, FRAME_TABLES_FORMAT
+from dynafs.local.storage.disk import ChunkPlace, decode_place
 from dynafs.sim.checks.history import History
 from dynafs.sim.environment.medium import Platter
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
-from dynafs.storage.chunk_checksums import is_large
-from dynafs.storage.directory import COMPRESSED_CHUNKS_FORMAT, FRAME_TABLES_FORMAT
-from dynafs.storage.disk import ChunkPlace, decode_place
 
 
 def places_on(platter: Platter) -> dict[bytes, ChunkPlace]:

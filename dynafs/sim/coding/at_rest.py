@@ -2,10 +2,10 @@
 
 import zlib
 
-from dynafs.ring.fragments import Place, is_codable
+from dynafs.core.ring.fragments import Place, is_codable
+from dynafs.core.wire.erasure import decode, encode
 from dynafs.sim.coding.pieces import intact_body, slot_places
 from dynafs.sim.environment.world import World
-from dynafs.wire.erasure import decode, encode
 
 #: A chunk must stay whole if it compresses to less than the first share, and be coded above the second. Nodes decide by
 #: a sample and with another compressor, so either form is right in between.

@@ -3,14 +3,14 @@
 import re
 from contextlib import suppress
 
+from dynafs.core.ring import Ring, partition_of
+from dynafs.core.ring.fragments import Place, fragment_id
+from dynafs.core.wire.compression import decompress
+from dynafs.core.wire.fragments import checked_id
+from dynafs.core.wire.segments import MAGIC, decode_entry_header
 from dynafs.errors import RemoteProtocolError
-from dynafs.ring import Ring, partition_of
-from dynafs.ring.fragments import Place, fragment_id
+from dynafs.local.storage.recovery import indexed_key
 from dynafs.sim.environment.medium import Platter
-from dynafs.storage.recovery import indexed_key
-from dynafs.wire.compression import decompress
-from dynafs.wire.fragments import checked_id
-from dynafs.wire.segments import MAGIC, decode_entry_header
 
 
 def intact_body(platter: Platter, piece_id: bytes) -> bytes | None:

@@ -4,14 +4,14 @@ from collections.abc import Collection, Iterator
 from itertools import combinations
 from typing import ClassVar
 
-from dynafs.ring import Ring, file_hash, partition_of
-from dynafs.ring.fragments import DATA_SLOTS, SLOTS, Place, fragment_id, is_fragment
-from dynafs.ring.transition import RingState
+from dynafs.core.ring import Ring, file_hash, partition_of
+from dynafs.core.ring.fragments import DATA_SLOTS, SLOTS, Place, fragment_id, is_fragment
+from dynafs.core.ring.transition import RingState
+from dynafs.core.wire.records import decode_record
 from dynafs.sim.checks.history import History
 from dynafs.sim.coding.pieces import intact_body, slot_places, unindexed_pieces
 from dynafs.sim.environment.world import SimNode, World
 from dynafs.sim.errors import PromiseBroken
-from dynafs.wire.records import decode_record
 
 #: The least W of any write in a world with zones.
 W_MIN = 2

@@ -11,20 +11,26 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
 #: Manifest pages are a stored format, so the packages that read and write them are not among these.
-PACKAGES = tuple(f"dynafs.{name}." for name in ("admin", "background", "catalog", "jobs", "replica"))
-PACKAGES += ("dynafs.coordinator.batch_delete", "dynafs.coordinator.blind_write", "dynafs.events.")
-PACKAGES += ("dynafs.storage.commit_lane",)
-PACKAGES += ("dynafs.coordinator.bulk.", "dynafs.coordinator.non_owner")
+PACKAGES = tuple(
+    f"dynafs.{name}." for name in ("admin", "background", "objects.catalog", "cluster.jobs", "cluster.replica")
+)
 PACKAGES += (
-    "dynafs.contents.chunker",
-    "dynafs.contents.open_chunk",
-    "dynafs.files.layout",
-    "dynafs.storage.chunk_checksums",
-    "dynafs.storage.spool",
-    "dynafs.wire.compression",
-    "dynafs.ring.fragments",
-    "dynafs.coordinator.stripes.",
-    "dynafs.contents.download",
+    "dynafs.cluster.coordinator.batch_delete",
+    "dynafs.cluster.coordinator.blind_write",
+    "dynafs.objects.events.",
+)
+PACKAGES += ("dynafs.local.storage.commit_lane",)
+PACKAGES += ("dynafs.cluster.coordinator.bulk.", "dynafs.cluster.coordinator.non_owner")
+PACKAGES += (
+    "dynafs.objects.contents.chunker",
+    "dynafs.objects.contents.open_chunk",
+    "dynafs.core.files.layout",
+    "dynafs.local.storage.chunk_checksums",
+    "dynafs.local.storage.spool",
+    "dynafs.core.wire.compression",
+    "dynafs.core.ring.fragments",
+    "dynafs.cluster.coordinator.stripes.",
+    "dynafs.objects.contents.download",
 )
 CAPS = (
     "DEAD_MAX", "LEAVES_MAX", "PAGE_BUCKETS", "PAGE_CHUNKS", "PAGE_FILES", "PAGE_HINTS", "PAGE_KEYS", "PAGE_RECORDS",
@@ -44,7 +50,7 @@ NEVER_BUSY = {"BUSY_FILE_MS": -(10**10)}
 #: Chunks have four slices, like those of a new bucket, and the seats have room for two earlier ones.
 SLICED = {"SLICE_SIZE_BYTES": 256, "FRAMES_PER_SLICE": 1, "KEPT_PERCENT_MAX": 5}
 #: Files of three chunks have manifest pages. The final checkers read none, so a scenario must delete such files.
-SMALL_MANIFESTS = {f"dynafs.{name}.PAGE_CHUNKS": 2 for name in ("files", "contents", "multipart")}
+SMALL_MANIFESTS = {f"dynafs.{name}.PAGE_CHUNKS": 2 for name in ("core.files", "objects.contents", "objects.multipart")}
 
 
 def draw_caps(rng: random.Random) -> dict[str, int]:

@@ -16,11 +16,11 @@ from typing import Any, TypeVar
 from greenlet import GreenletExit, getcurrent, greenlet
 
 from dynafs.config.obstacles import Obstacle
-from dynafs.ports.progress import Position
+from dynafs.local.ports.progress import Position
+from dynafs.local.storage.activity import DiskActivity
+from dynafs.local.storage.disk import Batch, Index, NotCached
 from dynafs.sim.environment.loop import Life
 from dynafs.sim.environment.medium import Platter, PlatterFile
-from dynafs.storage.activity import DiskActivity
-from dynafs.storage.disk import Batch, Index, NotCached
 
 T = TypeVar("T")
 

@@ -16,8 +16,8 @@ from typing import Any, Never, Protocol, TypeVar
 
 import msgspec
 
+from dynafs.local.threads.pool import Threadless
 from dynafs.sim.errors import SimulationLeak, SimulationStuck
-from dynafs.threads.pool import Threadless
 
 T = TypeVar("T")
 

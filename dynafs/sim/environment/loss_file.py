@@ -1,7 +1,7 @@
 """The LossFile port over a simulated platter."""
 
+from dynafs.local.storage.directory import LOSS_FILE
 from dynafs.sim.environment.medium import Platter
-from dynafs.storage.directory import LOSS_FILE
 
 
 class SimLossFile:

@@ -7,8 +7,8 @@ from collections.abc import Generator, Sequence
 from typing import cast
 
 from dynafs.errors import StoreFailed, StoreFull
-from dynafs.ports.progress import Doubt, Position
-from dynafs.storage.disk import FAMILIES, Batch, Index
+from dynafs.local.ports.progress import Doubt, Position
+from dynafs.local.storage.disk import FAMILIES, Batch, Index
 
 SECTOR_SIZE_BYTES = 512
 _Write = tuple[str, bytes, bytes | None]

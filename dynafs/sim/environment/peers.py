@@ -6,6 +6,13 @@ from functools import partial
 from typing import Any
 
 from dynafs.config import TimeoutSettings
+from dynafs.core.wire.frames import Frame, FrameDecoder, FrameKind, FrameTooLarge, encode_frame
+from dynafs.core.wire.handshake import WIRE_VERSION
+from dynafs.core.wire.messages.codec import decode_request, encode_message
+from dynafs.core.wire.messages.error_reply import decode_error, encode_error
+from dynafs.core.wire.messages.message import Message, Question, Stored
+from dynafs.core.wire.messages.positions import KnownPosition
+from dynafs.core.wire.messages.replies import decode_reply_to, reply_type
 from dynafs.errors import (
     DynafsError,
     PeerError,
@@ -17,19 +24,12 @@ from dynafs.errors import (
     ReplyTooLarge,
     RequestTooLarge,
 )
-from dynafs.observe.events import get_logger
-from dynafs.peers.waking import UNWATCHED
-from dynafs.ports import Answer, Body, RequestHandler, Storing
-from dynafs.ports.peers import Link
+from dynafs.local.observe.events import get_logger
+from dynafs.local.peers.waking import UNWATCHED
+from dynafs.local.ports import Answer, Body, RequestHandler, Storing
+from dynafs.local.ports.peers import Link
 from dynafs.sim.environment.loop import Life
 from dynafs.sim.environment.network import Network
-from dynafs.wire.frames import Frame, FrameDecoder, FrameKind, FrameTooLarge, encode_frame
-from dynafs.wire.handshake import WIRE_VERSION
-from dynafs.wire.messages.codec import decode_request, encode_message
-from dynafs.wire.messages.error_reply import decode_error, encode_error
-from dynafs.wire.messages.message import Message, Question, Stored
-from dynafs.wire.messages.positions import KnownPosition
-from dynafs.wire.messages.replies import decode_reply_to, reply_type
 
 log = get_logger()
 

@@ -4,12 +4,12 @@ import asyncio
 from collections.abc import Sequence
 
 from dynafs.config import Settings
-from dynafs.peers import PeerListener, PeerPool
-from dynafs.peers.announced_limits import AnnouncedLimits
-from dynafs.peers.credentials import Credentials
-from dynafs.ports import Clock, RequestHandler
-from dynafs.wire.handshake import WIRE_VERSION, Hello
-from dynafs.wire.messages.positions import KnownPosition
+from dynafs.core.wire.handshake import WIRE_VERSION, Hello
+from dynafs.core.wire.messages.positions import KnownPosition
+from dynafs.local.peers import PeerListener, PeerPool
+from dynafs.local.peers.announced_limits import AnnouncedLimits
+from dynafs.local.peers.credentials import Credentials
+from dynafs.local.ports import Clock, RequestHandler
 
 
 class TcpPeers(PeerPool):

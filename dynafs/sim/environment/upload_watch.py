@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from typing import Any
 
 from dynafs.background.garbage_collection.orphans import Kind, mark_of
-from dynafs.coordinator.forwarding import Receipt
-from dynafs.membership.cluster import Cluster
-from dynafs.ports import QueueEntry, Reference
+from dynafs.cluster.coordinator.forwarding import Receipt
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.local.ports import QueueEntry, Reference
 
 
 class UploadWatch:

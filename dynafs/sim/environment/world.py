@@ -10,6 +10,8 @@ from typing import Any
 
 import msgspec
 
+from dynafs.cluster.membership import DiskHistory, Liveness, RingRegister, SelfStatus
+from dynafs.cluster.membership.peer_keys import PeerKeys
 from dynafs.config import (
     ClusterSettings,
     EncryptionSettings,
@@ -23,14 +25,13 @@ from dynafs.config import (
 )
 from dynafs.config.sections import DAY_S
 from dynafs.config.time_limits import TimeLimits
+from dynafs.core.ring import Member, Ring, place
+from dynafs.core.ring.transition import RingState
+from dynafs.core.ring.view import RingView
 from dynafs.errors import StoreError
-from dynafs.membership import DiskHistory, Liveness, RingRegister, SelfStatus
-from dynafs.membership.peer_keys import PeerKeys
-from dynafs.observe.supervision import is_expected_failure
-from dynafs.peers.announced_limits import AnnouncedLimits
-from dynafs.ring import Member, Ring, place
-from dynafs.ring.transition import RingState
-from dynafs.ring.view import RingView
+from dynafs.local.observe.supervision import is_expected_failure
+from dynafs.local.peers.announced_limits import AnnouncedLimits
+from dynafs.local.storage import LocalStore
 from dynafs.services import Ground, Services
 from dynafs.sim.environment.clock import EPOCH_MS, SimClock
 from dynafs.sim.environment.disk import SimDisk
@@ -47,7 +48,6 @@ from dynafs.sim.environment.trace import Trace
 from dynafs.sim.environment.upload_watch import UploadWatch
 from dynafs.sim.environment.webhooks import SimWebhooks
 from dynafs.sim.errors import SimulationStuck
-from dynafs.storage import LocalStore
 
 KIB = 1 << 10
 #: Small limits, so that a simulated minute reaches them.

@@ -4,9 +4,9 @@ import math
 from collections.abc import Iterator, Sequence
 from typing import ClassVar
 
-from dynafs.causality import Stamp
-from dynafs.files import notifications
-from dynafs.files.name import EVENTS_BUCKET
+from dynafs.core.causality import Stamp
+from dynafs.core.files import notifications
+from dynafs.core.files.name import EVENTS_BUCKET
 from dynafs.sim.checks.checkers import newest_of, records_in
 from dynafs.sim.checks.history import History
 from dynafs.sim.environment.webhooks import Received

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import msgspec
 
-from dynafs.files.notifications import NotificationRule
+from dynafs.core.files.notifications import NotificationRule
 from dynafs.services import Services
 from dynafs.sim.checks.history import History
 from dynafs.sim.client import SimClient

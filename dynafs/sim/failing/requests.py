@@ -3,15 +3,15 @@
 from collections.abc import Awaitable, Callable
 from contextlib import closing
 
-from dynafs.catalog.versions import START
-from dynafs.contents.outcomes import RequestKey
+from dynafs.core.files import BucketPolicy, FileName, Version
+from dynafs.core.files.history.changes import Purge, SetTags
+from dynafs.core.files.quota import Quota
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.core.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.errors import DynafsError
-from dynafs.files import BucketPolicy, FileName, Version
-from dynafs.files.history.changes import Purge, SetTags
-from dynafs.files.quota import Quota
-from dynafs.files.versioning import VersioningMode
-from dynafs.files.write_condition import IF_ABSENT, WriteCondition
-from dynafs.gateway import Attributes, BodyInfo, CopySource, Write
+from dynafs.objects.catalog.versions import START
+from dynafs.objects.contents.outcomes import RequestKey
+from dynafs.objects.gateway import Attributes, BodyInfo, CopySource, Write
 from dynafs.services import Services
 from dynafs.sim.client import pieces_of
 from dynafs.sim.failing.prompt import PromptClient

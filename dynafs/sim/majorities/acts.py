@@ -10,14 +10,14 @@ from typing import TypeVar
 from dynafs.config import EncryptionSettings
 from dynafs.config.master_key import key_fingerprint
 from dynafs.config.sections import DAY_S
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.envelope import KEY_SIZE_BYTES
+from dynafs.core.files.history.locks import NO_LOCK, Lock
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.transition import Step
 from dynafs.errors import DynafsError, NotFound
-from dynafs.files import FileName, Version
-from dynafs.files.envelope import KEY_SIZE_BYTES
-from dynafs.files.history.locks import NO_LOCK, Lock
-from dynafs.files.versioning import VersioningMode
-from dynafs.gateway import SSE_S3, BodyInfo, Write
-from dynafs.ring.change import Change
-from dynafs.ring.transition import Step
+from dynafs.objects.gateway import SSE_S3, BodyInfo, Write
 from dynafs.services import Services
 from dynafs.sim.checks.checkers import Converged, RingSettled
 from dynafs.sim.checks.history import History

@@ -7,12 +7,12 @@ from typing import Any, cast
 from dynafs.admin.export.keys import ExportKeys, decrypted
 from dynafs.admin.export.merged import MergedSources
 from dynafs.admin.export.source import Source
+from dynafs.cluster.membership.ring_register import STATE_FACT
+from dynafs.core.files import Version
+from dynafs.core.ring.transition import RingState
+from dynafs.core.wire.ring import decode_ring_state
 from dynafs.errors import DynafsError
-from dynafs.files import Version
-from dynafs.membership.ring_register import STATE_FACT
-from dynafs.ring.transition import RingState
 from dynafs.sim.environment.medium import Platter, PlatterFile
-from dynafs.wire.ring import decode_ring_state
 
 
 def ring_on(platter: Platter) -> RingState | None:

@@ -3,11 +3,11 @@
 from functools import partial
 
 from dynafs.config.sections import DAY_S
-from dynafs.files import FileName
-from dynafs.files.history.changes import Amendment, SetLegalHold, SetRetention, SetTags
-from dynafs.files.history.locks import NO_LOCK, Lock, Retention, RetentionMode
-from dynafs.files.tags import encoded_tags
-from dynafs.files.versioning import DefaultRetention
+from dynafs.core.files import FileName
+from dynafs.core.files.history.changes import Amendment, SetLegalHold, SetRetention, SetTags
+from dynafs.core.files.history.locks import NO_LOCK, Lock, Retention, RetentionMode
+from dynafs.core.files.tags import encoded_tags
+from dynafs.core.files.versioning import DefaultRetention
 from dynafs.services import Services
 from dynafs.sim.checks.locks_hold import Locked
 from dynafs.sim.majorities.acts import PATHS, Actors, delete_file

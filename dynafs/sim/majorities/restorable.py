@@ -4,13 +4,13 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import ClassVar
 
-from dynafs.causality import Stamp
-from dynafs.files import FileName, Version
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName, Version
+from dynafs.core.wire.records import decode_record
 from dynafs.sim.environment.medium import Platter
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
 from dynafs.sim.majorities.exports import unrestorable, with_folders
-from dynafs.wire.records import decode_record
 
 
 @dataclass(frozen=True)

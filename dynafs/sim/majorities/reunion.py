@@ -6,13 +6,14 @@ from contextlib import suppress
 from functools import partial
 from itertools import product
 
-from dynafs.access import AccessKey, Action
-from dynafs.access.policy.bucket_rules import rules_of
+from dynafs.core.access import AccessKey, Action
+from dynafs.core.access.policy.bucket_rules import rules_of
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.bucket_fields import GUESSED
+from dynafs.core.files.versioning import Versioning, versioning_of
+from dynafs.core.ring.transition import RingState
+from dynafs.core.wire.records import decode_record
 from dynafs.errors import DynafsError, Forbidden, NotFound
-from dynafs.files import FileName, Version
-from dynafs.files.bucket_fields import GUESSED
-from dynafs.files.versioning import Versioning, versioning_of
-from dynafs.ring.transition import RingState
 from dynafs.sim.checks.checkers import RingSettled, held_by_owners, holds, newest_of, records_in
 from dynafs.sim.checks.history import History
 from dynafs.sim.checks.locks_hold import read_version
@@ -24,7 +25,6 @@ from dynafs.sim.majorities.acts import PROTECTED, Actors
 from dynafs.sim.majorities.exports import ring_on
 from dynafs.sim.majorities.plan import BUCKETS, VERSIONED, ForkPlan
 from dynafs.sim.majorities.restorable import StaysRestorable, Stored
-from dynafs.wire.records import decode_record
 
 #: Virtual seconds in which all nodes must serve with one ring state.
 REUNITE_S_MAX = 300

@@ -7,9 +7,9 @@ from contextlib import suppress
 from functools import partial
 from typing import Literal, NamedTuple
 
+from dynafs.core.files import FileName, Version
 from dynafs.errors import DynafsError
-from dynafs.files import FileName, Version
-from dynafs.gateway import BodyInfo, Write
+from dynafs.objects.gateway import BodyInfo, Write
 from dynafs.services import Services
 from dynafs.sim.checks.checkers import NoErrors
 from dynafs.sim.checks.history import History

@@ -4,9 +4,9 @@ import random
 from collections.abc import Collection
 
 from dynafs.config.sections import DAY_S
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
-from dynafs.wire.segments import chunk_id_of
 
 
 class Rot:

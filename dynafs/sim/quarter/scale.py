@@ -15,7 +15,7 @@ from types import ModuleType
 from dynafs.admin.census import loss_watch
 from dynafs.background.rebalance import rebalancer
 from dynafs.background.resync import refill
-from dynafs.membership import peer_watch, rollback_watch
+from dynafs.cluster.membership import peer_watch, rollback_watch
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.peers import SimPeers
 from dynafs.sim.environment.world import KIB, World

@@ -4,17 +4,17 @@ import random
 from collections.abc import Collection
 from typing import NamedTuple
 
+from dynafs.core.files import FileName
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import DynafsError
-from dynafs.files import FileName
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
-from dynafs.files.versioning import VersioningMode
-from dynafs.gateway import BodyInfo, Write
+from dynafs.objects.gateway import BodyInfo, Write
 from dynafs.services import Services
 from dynafs.sim.assembling import begin_upload, complete_upload, put_part
 from dynafs.sim.client import CLIENT_DELAY_S, Target, pieces_of
 from dynafs.sim.errors import PromiseBroken
 from dynafs.sim.quarter.scale import CHUNK_BYTES
-from dynafs.wire.segments import chunk_id_of
 
 SMALL_BYTES = 2000
 ARCHIVED_FILES = 100

@@ -4,9 +4,9 @@ import asyncio
 import re
 from functools import partial
 
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.plan import make_plan
 from dynafs.errors import DynafsError
-from dynafs.ring.change import Change
-from dynafs.ring.plan import make_plan
 from dynafs.services import Services
 from dynafs.sim.client import SimClient
 from dynafs.sim.environment.world import World

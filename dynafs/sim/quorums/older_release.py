@@ -1,6 +1,6 @@
 """A node of a release before wire version 10, whose reads ask only R owners."""
 
-from dynafs.quorum import QuorumPolicy
+from dynafs.core.quorum import QuorumPolicy
 from dynafs.sim.checks.history import History
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.world import World

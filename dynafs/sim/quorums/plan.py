@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import msgspec
 
-from dynafs.quorum import majority_of
+from dynafs.core.quorum import majority_of
 from dynafs.sim.environment.options import draw_options
 from dynafs.sim.plan import PASSING, Plan, Step, draw_short_plan
 from dynafs.sim.quorums.settings import accepted_numbers

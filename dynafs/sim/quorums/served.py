@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from itertools import count, cycle
 
 from dynafs.api.operating.status import ClusterStatus
-from dynafs.files import BucketPolicy
-from dynafs.ring import file_hash
+from dynafs.core.files import BucketPolicy
+from dynafs.core.ring import file_hash
 from dynafs.sim.checks.history import History
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.world import World

@@ -3,9 +3,9 @@
 from contextlib import suppress
 from itertools import product
 
+from dynafs.core.files import BucketPolicy
+from dynafs.core.quorum import QuorumPolicy
 from dynafs.errors import PolicyRefused
-from dynafs.files import BucketPolicy
-from dynafs.quorum import QuorumPolicy
 
 
 def accepted_numbers(n: int, *, is_available: bool = False) -> list[tuple[int, int]]:

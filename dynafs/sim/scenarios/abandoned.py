@@ -6,11 +6,13 @@ from functools import partial
 from itertools import product
 from typing import Any, TypeVar
 
-from dynafs.coordinator.late_writes import PROMPT_S
-from dynafs.coordinator.sender import SENDER, Presence, Sender
-from dynafs.files.policy import BucketPolicy
-from dynafs.files.versioning import VersioningMode
-from dynafs.ring import file_hash
+from dynafs.cluster.coordinator.late_writes import PROMPT_S
+from dynafs.cluster.coordinator.sender import SENDER, Presence, Sender
+from dynafs.core.files.policy import BucketPolicy
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.messages.message import Message
+from dynafs.core.wire.messages.records import CommitVersion, PrepareRecord, StoreRecord
 from dynafs.services import Services
 from dynafs.sim.checks.whole_calls import WholeCalls
 from dynafs.sim.client import SimClient, Target
@@ -18,8 +20,6 @@ from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, scenario
 from dynafs.sim.versions.client import VersionClient
-from dynafs.wire.messages.message import Message
-from dynafs.wire.messages.records import CommitVersion, PrepareRecord, StoreRecord
 
 T = TypeVar("T")
 

@@ -4,8 +4,8 @@ import asyncio
 import random
 from functools import partial
 
+from dynafs.core.files import BucketPolicy
 from dynafs.errors import DynafsError, NotFound, OutcomeUnknown
-from dynafs.files import BucketPolicy
 from dynafs.sim.aging import OLD_DAYS, apply_rules, set_rules
 from dynafs.sim.assembling import begin_upload, complete_upload, put_part
 from dynafs.sim.client import SimClient, Target

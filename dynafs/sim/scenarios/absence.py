@@ -5,10 +5,10 @@ from dataclasses import replace
 
 import msgspec
 
-from dynafs.files import BucketPolicy
-from dynafs.files.versioning import VersioningMode
-from dynafs.ring.change import Change
-from dynafs.ring.transition import Step
+from dynafs.core.files import BucketPolicy
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.transition import Step
 from dynafs.sim.assembling import copy
 from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions

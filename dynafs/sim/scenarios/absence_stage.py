@@ -4,12 +4,12 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
-from dynafs.files import BucketPolicy
+from dynafs.core.files import BucketPolicy
+from dynafs.core.wire.messages.records import StoreRecord
 from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.stage import Stage, expect
-from dynafs.wire.messages.records import StoreRecord
 
 ABSENT = "n3"
 OUT_AFTER_S = 5.0

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from dynafs.ring.transition import RingState
+from dynafs.core.ring.transition import RingState
 from dynafs.sim.scenarios.absence_stage import ABSENT, ONE_SPARE, cut_off, returned
 from dynafs.sim.scenarios.lost_majority import recover, replace_disks
 from dynafs.sim.scenarios.ring import settled

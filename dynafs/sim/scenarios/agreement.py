@@ -3,11 +3,11 @@
 import asyncio
 import random
 
+from dynafs.cluster.membership import RingConsensus
+from dynafs.core.ring import Member, place
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.transition import RingState, Step
 from dynafs.errors import DynafsError, RingChanged
-from dynafs.membership import RingConsensus
-from dynafs.ring import Member, place
-from dynafs.ring.change import Change
-from dynafs.ring.transition import RingState, Step
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.operators import Decisions, propose
 from dynafs.sim.scenarios.stage import Stage, expect, scenario, until

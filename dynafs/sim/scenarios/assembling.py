@@ -2,7 +2,7 @@
 
 import asyncio
 
-from dynafs.files import FileName
+from dynafs.core.files import FileName
 from dynafs.sim.assembling import copy, put_in_parts
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.scenarios.conditions import SMALL_WORLD

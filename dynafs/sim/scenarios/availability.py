@@ -4,12 +4,14 @@ import asyncio
 from collections.abc import AsyncIterator
 from typing import Literal
 
-from dynafs.causality.stamp import COUNTER_BITS, hybrid_time
-from dynafs.coordinator.forwarding import Receipt
-from dynafs.files import BucketPolicy, FileName, Record, Version
-from dynafs.gateway import Attributes, BodyInfo, Replaces, Write
-from dynafs.ring import file_hash
-from dynafs.ring.change import Change
+from dynafs.cluster.coordinator.forwarding import Receipt
+from dynafs.core.causality.stamp import COUNTER_BITS, hybrid_time
+from dynafs.core.files import BucketPolicy, FileName, Record, Version
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.change import Change
+from dynafs.core.wire.context_token import ContextTokens
+from dynafs.core.wire.records import decode_record
+from dynafs.objects.gateway import Attributes, BodyInfo, Replaces, Write
 from dynafs.services import Services
 from dynafs.sim.checks.checkers import AvailableKept, Converged, TombstonesGone, held_by_owners, holds
 from dynafs.sim.client import SimClient, Target
@@ -18,8 +20,6 @@ from dynafs.sim.run import REAP_MAX_S, wait_for
 from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import LARGE, Stage, expect, scenario
-from dynafs.wire.context_token import ContextTokens
-from dynafs.wire.records import decode_record
 
 
 async def make_available(

@@ -3,11 +3,11 @@
 import asyncio
 from dataclasses import replace
 
-from dynafs.files import FileName
-from dynafs.files.history.changes import Purge
-from dynafs.files.name import ROWS_PREFIX
-from dynafs.ring import file_hash
-from dynafs.ring.change import Change
+from dynafs.core.files import FileName
+from dynafs.core.files.history.changes import Purge
+from dynafs.core.files.name import ROWS_PREFIX
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.change import Change
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.ring import change, settled

@@ -3,8 +3,8 @@
 import asyncio
 import random
 
-from dynafs.files import FileName
-from dynafs.ring.change import Change
+from dynafs.core.files import FileName
+from dynafs.core.ring.change import Change
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.conditions import SMALL_WORLD, restart_some, trouble, work

@@ -2,10 +2,10 @@
 
 import asyncio
 
-from dynafs.files import FileName
-from dynafs.ring import file_hash
-from dynafs.ring.change import Change
-from dynafs.ring.transition import Step
+from dynafs.core.files import FileName
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.transition import Step
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import Stage, expect, resume_jobs, scenario, stop_jobs, until

@@ -7,7 +7,8 @@ from dataclasses import replace
 from itertools import cycle
 
 from dynafs.background.anti_entropy.tree_comparison import place_of
-from dynafs.ring.change import Change
+from dynafs.core.ring.change import Change
+from dynafs.core.wire.messages.trees import TREE_KINDS
 from dynafs.sim.environment.disk import DiskConditions
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import CHUNK_SIZE_BYTES
@@ -15,7 +16,6 @@ from dynafs.sim.scenarios.copies import HOME, raise_copies
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import MIDDLE, Stage, expect, resume_jobs, scenario, stop_jobs
 from dynafs.sim.scenarios.transfers import DISTANT
-from dynafs.wire.messages.trees import TREE_KINDS
 
 #: A round trip takes as long as it does between nodes that are short of processor time.
 BUSY = WorldOptions(partitions=64, network=DISTANT)

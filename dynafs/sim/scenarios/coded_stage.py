@@ -5,18 +5,18 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Literal
 
+from dynafs.core.files import Version
+from dynafs.core.files.manifest import split_ids
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.fragments import CODE, is_fragment
+from dynafs.core.wire.messages.chunks import StatChunks, StoreChunk
+from dynafs.core.wire.messages.message import Message
+from dynafs.core.wire.messages.references import ConfirmReferences
 from dynafs.errors import PeerUnreachable
-from dynafs.files import Version
-from dynafs.files.manifest import split_ids
-from dynafs.ring.change import Change
-from dynafs.ring.fragments import CODE, is_fragment
 from dynafs.sim.checks.checkers import newest_of
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import MIDDLE, Stage, expect, until
-from dynafs.wire.messages.chunks import StatChunks, StoreChunk
-from dynafs.wire.messages.message import Message
-from dynafs.wire.messages.references import ConfirmReferences
 
 THREE = WorldOptions(zones="abc", partitions=8)
 #: n4 is outside the ring.

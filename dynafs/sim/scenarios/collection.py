@@ -6,7 +6,9 @@ from collections.abc import Generator
 
 import msgspec
 
-from dynafs.files import FileName
+from dynafs.core.files import FileName
+from dynafs.core.wire.messages.references import ReleaseUploads
+from dynafs.core.wire.records import decode_record
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.network import NetworkConditions
 from dynafs.sim.environment.options import WorldOptions
@@ -23,8 +25,6 @@ from dynafs.sim.scenarios.stage import (
     scenario,
     stop_jobs,
 )
-from dynafs.wire.messages.references import ReleaseUploads
-from dynafs.wire.records import decode_record
 
 #: No reference grows old during a scenario, so only releases lead to collection.
 AGELESS = msgspec.structs.replace(HEALING, reference_age_s=86_400.0)

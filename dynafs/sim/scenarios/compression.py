@@ -3,12 +3,12 @@
 import asyncio
 from contextlib import closing, suppress
 
+from dynafs.core.wire.segments import MAGIC
+from dynafs.local.storage.recovery import forget_places, read_chunk_at, rebuild
 from dynafs.sim.checks.segments import places_on, saved_bytes_on
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import SimNode
 from dynafs.sim.scenarios.stage import LARGE, Stage, expect, resume_jobs, rot_all, scenario, stop_jobs
-from dynafs.storage.recovery import forget_places, read_chunk_at, rebuild
-from dynafs.wire.segments import MAGIC
 
 TEXT = WorldOptions(has_text=True, caps={"CLOSE_SIZE_BYTES_MIN": 1, "BATCH_BYTES_MAX": 8192})
 PATHS = tuple(f"f{number}" for number in range(8))

@@ -3,16 +3,16 @@
 import asyncio
 import random
 
-from dynafs.coordinator.forwarding import Receipt
-from dynafs.files import FileName
-from dynafs.files.write_condition import WriteCondition
-from dynafs.gateway import BodyInfo, Write
+from dynafs.cluster.coordinator.forwarding import Receipt
+from dynafs.core.files import FileName
+from dynafs.core.files.write_condition import WriteCondition
+from dynafs.core.wire.messages.records import PrepareRecord, StoreRecord
+from dynafs.objects.gateway import BodyInfo, Write
 from dynafs.services import Services
 from dynafs.sim.client import SimClient, Target, pieces_of
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.stage import Stage, expect, resume_jobs, scenario, stop_jobs
-from dynafs.wire.messages.records import PrepareRecord, StoreRecord
 
 #: Few partitions, so that the end of a run takes little time.
 SMALL_WORLD = WorldOptions(partitions=8)

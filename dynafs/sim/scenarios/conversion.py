@@ -3,8 +3,10 @@
 import asyncio
 from dataclasses import replace
 
-from dynafs.ring.change import CODE_OFF
-from dynafs.ring.fragments import is_fragment
+from dynafs.core.ring.change import CODE_OFF
+from dynafs.core.ring.fragments import is_fragment
+from dynafs.core.wire.messages.chunks import ReadChunk, StoreChunk
+from dynafs.core.wire.messages.fragments import ListFragments
 from dynafs.sim.checks.leftovers import leftovers
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.scenarios.coded_stage import (
@@ -18,8 +20,6 @@ from dynafs.sim.scenarios.coded_stage import (
     set_code,
 )
 from dynafs.sim.scenarios.stage import MIDDLE, Stage, expect, resume_jobs, scenario, stop_jobs, until
-from dynafs.wire.messages.chunks import ReadChunk, StoreChunk
-from dynafs.wire.messages.fragments import ListFragments
 
 
 @scenario(THREE)

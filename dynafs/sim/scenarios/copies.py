@@ -7,9 +7,10 @@ from contextlib import asynccontextmanager
 from functools import partial
 from itertools import count
 
-from dynafs.files import BucketPolicy
-from dynafs.ring.change import Change
-from dynafs.ring.transition import Step
+from dynafs.core.files import BucketPolicy
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.transition import Step
+from dynafs.core.wire.messages.records import StoreRecord
 from dynafs.sim.assembling import begin_upload, complete_upload, put_part
 from dynafs.sim.client import PATIENCE_S, SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
@@ -17,7 +18,6 @@ from dynafs.sim.quorums.older_release import read_one_owner, take_for_older
 from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.ring import CHANGE_MAX_S, change, see_all, settled
 from dynafs.sim.scenarios.stage import LARGE, MIDDLE, SMALL, Stage, expect, resume_jobs, scenario, stop_jobs, until
-from dynafs.wire.messages.records import StoreRecord
 
 #: One node with one copy, and two that wait to join.
 HOME = WorldOptions(founders=1, n=1, r=1, w=1, partitions=8)

@@ -5,14 +5,14 @@ from functools import partial
 from itertools import pairwise
 from typing import Any
 
+from dynafs.core.wire.messages.chunks import LocateChunks, ReadChunk
+from dynafs.core.wire.messages.message import Message
+from dynafs.core.wire.messages.references import FindReferences
+from dynafs.local.storage.disk import ChunkPlace
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.coded_stage import POLL_S, Obstacle, set_code
 from dynafs.sim.scenarios.stage import LARGE, Stage, expect, resume_jobs, scenario, stop_jobs, until
 from dynafs.sim.scenarios.transfers import OTHER_HEALERS
-from dynafs.storage.disk import ChunkPlace
-from dynafs.wire.messages.chunks import LocateChunks, ReadChunk
-from dynafs.wire.messages.message import Message
-from dynafs.wire.messages.references import FindReferences
 
 #: Chunks that are fetched as they are found.
 DIRECT = 8

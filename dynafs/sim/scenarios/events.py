@@ -4,15 +4,15 @@ import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 
-from dynafs.contents.outcomes import RequestKey
+from dynafs.core.files import BucketPolicy
+from dynafs.core.files.history.changes import Purge
+from dynafs.core.files.history.locks import Lock
+from dynafs.core.files.name import EVENTS_BUCKET
+from dynafs.core.files.notifications import DELETE, MARKER
+from dynafs.core.files.versioning import VersioningMode
 from dynafs.errors import NotFound
-from dynafs.files import BucketPolicy
-from dynafs.files.history.changes import Purge
-from dynafs.files.history.locks import Lock
-from dynafs.files.name import EVENTS_BUCKET
-from dynafs.files.notifications import DELETE, MARKER
-from dynafs.files.versioning import VersioningMode
-from dynafs.gateway import Write
+from dynafs.objects.contents.outcomes import RequestKey
+from dynafs.objects.gateway import Write
 from dynafs.sim.aging import apply_rules, grow_old, set_rules
 from dynafs.sim.checks.checkers import newest_of, records_in
 from dynafs.sim.client import SimClient, Target

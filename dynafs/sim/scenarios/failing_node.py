@@ -5,7 +5,7 @@ import random
 from collections.abc import Sequence
 from itertools import count
 
-from dynafs.files import FileName
+from dynafs.core.files import FileName
 from dynafs.sim.environment.disk import DiskConditions
 from dynafs.sim.environment.network import NetworkConditions
 from dynafs.sim.environment.options import WorldOptions

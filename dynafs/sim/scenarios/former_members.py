@@ -2,12 +2,13 @@
 
 import asyncio
 
-from dynafs.access import AccessKey
-from dynafs.files import BucketPolicy, FileName
-from dynafs.files.history.changes import Purge
-from dynafs.files.versioning import VersioningMode
-from dynafs.ring import file_hash
-from dynafs.ring.change import Change
+from dynafs.core.access import AccessKey
+from dynafs.core.files import BucketPolicy, FileName
+from dynafs.core.files.history.changes import Purge
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.change import Change
+from dynafs.core.wire.records import decode_record
 from dynafs.services import Services
 from dynafs.sim.assembling import begin_upload, put_part
 from dynafs.sim.checks.checkers import newest_of
@@ -19,7 +20,6 @@ from dynafs.sim.operators import moved, propose
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import MIDDLE, SMALL, Stage, expect, resume_jobs, scenario
 from dynafs.sim.versions.client import VersionClient
-from dynafs.wire.records import decode_record
 
 FORMER = "n4"
 WORLD = WorldOptions(nodes=5, founders=4)

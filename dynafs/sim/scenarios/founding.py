@@ -3,8 +3,8 @@
 import asyncio
 from contextlib import suppress
 
+from dynafs.core.ring.change import Change
 from dynafs.errors import DynafsError
-from dynafs.ring.change import Change
 from dynafs.services import Services
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.absence_stage import OUT_AFTER_S, gone_out, within

@@ -2,8 +2,8 @@
 
 import asyncio
 
-from dynafs.ring import file_hash
-from dynafs.ring.change import Change
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.change import Change
 from dynafs.sim.checks.checkers import Converged, NothingWasted, holds
 from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions

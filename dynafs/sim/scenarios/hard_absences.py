@@ -5,10 +5,12 @@ from dataclasses import replace
 
 import msgspec
 
-from dynafs.files import BucketPolicy, FileName
-from dynafs.files.versioning import VERSIONING, Versioning
-from dynafs.ports.progress import Doubt
-from dynafs.ring import file_hash
+from dynafs.core.files import BucketPolicy, FileName
+from dynafs.core.files.versioning import VERSIONING, Versioning
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.erasure import encode
+from dynafs.core.wire.segments import chunk_id_of
+from dynafs.local.ports.progress import Doubt
 from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.absence_stage import (
@@ -27,8 +29,6 @@ from dynafs.sim.scenarios.coded_stage import set_code
 from dynafs.sim.scenarios.remains import _free
 from dynafs.sim.scenarios.rollback import _restore, _snapshots
 from dynafs.sim.scenarios.stage import LARGE, MIDDLE, SMALL, Stage, expect, restart_with, scenario
-from dynafs.wire.erasure import encode
-from dynafs.wire.segments import chunk_id_of
 
 
 @scenario(WorldOptions(nodes=4, partitions=8), faults=("restored_disk",))

@@ -2,8 +2,10 @@
 
 import asyncio
 
-from dynafs.ring.change import Change
-from dynafs.ring.fragments import is_fragment
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.fragments import is_fragment
+from dynafs.core.wire.messages.chunks import ReadChunk, StatChunks
+from dynafs.core.wire.messages.ring import ReadPulled
 from dynafs.sim.checks.checkers import Converged
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.coded_stage import (
@@ -19,8 +21,6 @@ from dynafs.sim.scenarios.coded_stage import (
 from dynafs.sim.scenarios.lost_majority import recover, replace_disks
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import LARGE, MIDDLE, Stage, expect, resume_jobs, scenario, stop_jobs, until
-from dynafs.wire.messages.chunks import ReadChunk, StatChunks
-from dynafs.wire.messages.ring import ReadPulled
 
 
 @scenario(THREE_AND_ONE)

@@ -4,9 +4,9 @@ import asyncio
 from itertools import count, islice
 
 from dynafs.config.sections import DAY_S
-from dynafs.files import FileName
-from dynafs.ring import file_hash
-from dynafs.ring.change import Change
+from dynafs.core.files import FileName
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.change import Change
 from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import HEALING

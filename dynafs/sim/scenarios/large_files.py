@@ -2,14 +2,14 @@
 
 import asyncio
 
+from dynafs.core.wire.messages.chunks import ReadChunk
+from dynafs.core.wire.messages.message import Message
 from dynafs.sim.environment.caps import SLICED
 from dynafs.sim.environment.disk import DiskConditions
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import CHUNK_SIZE_BYTES
 from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.stage import LARGE, MIDDLE, Stage, expect, resume_jobs, rot_all, scenario, stop_jobs
-from dynafs.wire.messages.chunks import ReadChunk
-from dynafs.wire.messages.message import Message
 
 HARD_DISK = DiskConditions(write_s=0.03, sync_s=0.03, read_s=0.015, cached=0.0)
 

@@ -4,19 +4,19 @@ import asyncio
 from collections.abc import Awaitable
 from dataclasses import replace
 
-from dynafs.files import BucketPolicy, FileName
-from dynafs.gateway import Attributes, CopySource, Write
+from dynafs.core.files import BucketPolicy, FileName
+from dynafs.core.wire.messages.chunks import ReadChunk
+from dynafs.core.wire.messages.listings import ListRecords, ReadRows
+from dynafs.core.wire.messages.message import Message
+from dynafs.core.wire.messages.records import ReadRecord, StoreRecord
+from dynafs.core.wire.messages.references import ConfirmReferences
+from dynafs.objects.gateway import Attributes, CopySource, Write
 from dynafs.sim.client import Target
 from dynafs.sim.environment.network import NetworkConditions
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.failing.prompt import BOUND_S
 from dynafs.sim.scenarios.coded_stage import Obstacle, nodes_with, put_coded, stored_file
 from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, scenario
-from dynafs.wire.messages.chunks import ReadChunk
-from dynafs.wire.messages.listings import ListRecords, ReadRows
-from dynafs.wire.messages.message import Message
-from dynafs.wire.messages.records import ReadRecord, StoreRecord
-from dynafs.wire.messages.references import ConfirmReferences
 
 LAN = WorldOptions(zones="abc", partitions=8, network=NetworkConditions(delay_s=0.001, jitter_s=0.0005))
 

@@ -7,11 +7,11 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from dynafs.core.files import FileName
+from dynafs.core.files.history.locks import Lock, Retention, RetentionMode
+from dynafs.core.files.versioning import VERSIONING
 from dynafs.errors import DynafsError
-from dynafs.files import FileName
-from dynafs.files.history.locks import Lock, Retention, RetentionMode
-from dynafs.files.versioning import VERSIONING
-from dynafs.gateway import Write
+from dynafs.objects.gateway import Write
 from dynafs.services import Services
 from dynafs.sim.checks.locks_hold import LocksHold
 from dynafs.sim.environment.medium import Platter

@@ -3,9 +3,9 @@
 import asyncio
 import random
 
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.transition import Step
 from dynafs.errors import DynafsError
-from dynafs.ring.change import Change
-from dynafs.ring.transition import Step
 from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.operators import Decisions, moved, propose

@@ -4,15 +4,15 @@ import asyncio
 from typing import Any
 
 from dynafs.background.garbage_collection.recorded_deletes import PERIODS_KEPT
-from dynafs.ring.change import Change
+from dynafs.core.ring.change import Change
+from dynafs.core.wire.messages.message import Message
+from dynafs.core.wire.messages.records import StoreRecord
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import HEALING
 from dynafs.sim.scenarios.orphans import FOUND_S, WITH_A_WEEK
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import MIDDLE, SMALL, Stage, chunk_count, expect, scenario, stop_jobs, until
-from dynafs.wire.messages.message import Message
-from dynafs.wire.messages.records import StoreRecord
 
 #: Virtual seconds in which a calm cluster forgets a delete.
 FORGOTTEN_S = (PERIODS_KEPT + 1) * (HEALING.reference_age_s / 2 + HEALING.collection_interval_s)

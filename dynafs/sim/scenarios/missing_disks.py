@@ -8,7 +8,7 @@ from typing import get_args
 import msgspec
 
 from dynafs.config.sections import DAY_S
-from dynafs.ports.progress import Doubt
+from dynafs.local.ports.progress import Doubt
 from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.majorities.slips import COLLECT_S, Kind, Slip, SlipRun

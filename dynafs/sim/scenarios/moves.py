@@ -4,11 +4,11 @@ import asyncio
 import random
 from contextlib import suppress
 
-from dynafs.contents.outcomes import RequestKey
+from dynafs.core.files import BucketPolicy, FileName
+from dynafs.core.files.versioning import VersioningMode
 from dynafs.errors import DynafsError
-from dynafs.files import BucketPolicy, FileName
-from dynafs.files.versioning import VersioningMode
-from dynafs.gateway import UNCHANGED, BodyInfo, CopySource, Write
+from dynafs.objects.contents.outcomes import RequestKey
+from dynafs.objects.gateway import UNCHANGED, BodyInfo, CopySource, Write
 from dynafs.services import Services
 from dynafs.sim.client import CLIENT_DELAY_S, Target, pieces_of
 from dynafs.sim.scenarios.conditions import SMALL_WORLD, restart_some, trouble

@@ -3,13 +3,16 @@
 import asyncio
 from dataclasses import replace
 
-from dynafs.causality.clock import CEILING_LEAD_MS
-from dynafs.causality.stamp import hybrid_time
-from dynafs.files import BucketPolicy
-from dynafs.files.version import UNSTAMPED, Version, VersionKind
-from dynafs.files.versioning import UNVERSIONED, Versioning, VersioningMode
-from dynafs.ring import file_hash
-from dynafs.ring.change import Change
+from dynafs.core.causality.clock import CEILING_LEAD_MS
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.core.files import BucketPolicy
+from dynafs.core.files.version import UNSTAMPED, Version, VersionKind
+from dynafs.core.files.versioning import UNVERSIONED, Versioning, VersioningMode
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.change import Change
+from dynafs.core.wire.messages.message import Message
+from dynafs.core.wire.messages.records import PrepareRecord, StoreRecord
+from dynafs.local.storage.index.stored import stored_record
 from dynafs.sim.client import PATIENCE_S, REPEAT_S, SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.failing.prompt import BOUND_S
@@ -18,9 +21,6 @@ from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
 from dynafs.sim.versions.client import VersionClient
-from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages.message import Message
-from dynafs.wire.messages.records import PrepareRecord, StoreRecord
 
 FOUR = WorldOptions(nodes=4, partitions=8, has_busy_files=True)
 NINE = replace(FOUR, nodes=9, partitions=16)

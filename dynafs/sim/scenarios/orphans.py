@@ -3,6 +3,8 @@
 import asyncio
 from functools import partial
 
+from dynafs.core.wire.messages.chunks import StoreChunk
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.services import Services
 from dynafs.sim.client import Target
 from dynafs.sim.environment.medium import PlatterIndex
@@ -20,8 +22,6 @@ from dynafs.sim.scenarios.stage import (
     stop_jobs,
     until,
 )
-from dynafs.wire.messages.chunks import StoreChunk
-from dynafs.wire.segments import chunk_id_of
 
 #: Virtual seconds until a reference without a version has grown old and expired.
 FOUND_S = 1.5 * HEALING.reference_age_s + 2 * FREED_S

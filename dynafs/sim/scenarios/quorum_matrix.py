@@ -11,8 +11,8 @@ from dataclasses import replace
 from functools import partial
 from itertools import count
 
-from dynafs.files import BucketPolicy
-from dynafs.quorum import majority_of
+from dynafs.core.files import BucketPolicy
+from dynafs.core.quorum import majority_of
 from dynafs.services import Services
 from dynafs.sim.client import SimClient
 from dynafs.sim.environment.options import WorldOptions

@@ -2,6 +2,7 @@
 
 import asyncio
 
+from dynafs.cluster.timing.hedging import BURST, EARNED_PER_S, SHARE
 from dynafs.sim.client import Target
 from dynafs.sim.environment.network import NetworkConditions
 from dynafs.sim.environment.options import WorldOptions
@@ -16,7 +17,6 @@ from dynafs.sim.scenarios.stage import (
     scenario,
     stop_jobs,
 )
-from dynafs.timing.hedging import BURST, EARNED_PER_S, SHARE
 
 
 @scenario(WorldOptions(nodes=5))

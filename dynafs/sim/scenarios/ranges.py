@@ -2,14 +2,14 @@
 
 import asyncio
 
-from dynafs.ports import Body, RequestHandler
+from dynafs.core.wire.messages.chunks import StoreChunk
+from dynafs.local.ports import Body, RequestHandler
 from dynafs.sim.checks.segments import saved_bytes_on
 from dynafs.sim.client import Target
 from dynafs.sim.environment.caps import SLICED
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import CHUNK_SIZE_BYTES
 from dynafs.sim.scenarios.stage import LARGE, MIDDLE, Stage, expect, rot_all, scenario
-from dynafs.wire.messages.chunks import StoreChunk
 
 #: Does not divide the size of a chunk, so that some ranges cross the end of one.
 RANGE_SIZE_BYTES = CHUNK_SIZE_BYTES // 3 - 1

@@ -7,6 +7,11 @@ from functools import partial
 
 import msgspec
 
+from dynafs.core.wire.messages.chunks import StoreChunk, StoreHint
+from dynafs.core.wire.messages.reclaim import ConfirmTransfers
+from dynafs.core.wire.messages.records import CommitVersion, ProbeCommit
+from dynafs.core.wire.messages.references import ConfirmReferences
+from dynafs.core.wire.messages.scans import ScanUses
 from dynafs.services import Services
 from dynafs.sim.assembling import begin_upload, copy, put_in_parts
 from dynafs.sim.client import SimClient, Target
@@ -27,11 +32,6 @@ from dynafs.sim.scenarios.stage import (
     stop_jobs,
     until,
 )
-from dynafs.wire.messages.chunks import StoreChunk, StoreHint
-from dynafs.wire.messages.reclaim import ConfirmTransfers
-from dynafs.wire.messages.records import CommitVersion, ProbeCommit
-from dynafs.wire.messages.references import ConfirmReferences
-from dynafs.wire.messages.scans import ScanUses
 
 #: The defaults. No scenario lasts that long, so only a reclaim removes chunks.
 LONG_GRACE = msgspec.structs.replace(

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from dynafs.files import FileName
+from dynafs.core.files import FileName
 from dynafs.sim.checks.checkers import Converged, holds
 from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions

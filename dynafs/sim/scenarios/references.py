@@ -4,12 +4,12 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
+from dynafs.core.files import FileName
+from dynafs.core.files.manifest import split_ids
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.transition import Step
 from dynafs.errors import ChunkCorrupt
-from dynafs.files import FileName
-from dynafs.files.manifest import split_ids
-from dynafs.ring import file_hash
-from dynafs.ring.change import Change
-from dynafs.ring.transition import Step
 from dynafs.sim.assembling import copy
 from dynafs.sim.checks.checkers import Converged, newest_of
 from dynafs.sim.client import SimClient, Target

@@ -4,8 +4,8 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 
-from dynafs.access.key import FIRST_KEY_NAME, AccessKey
 from dynafs.config.sections import DAY_S
+from dynafs.core.access.key import FIRST_KEY_NAME, AccessKey
 from dynafs.errors import ReadQuorumLost
 from dynafs.services import Services
 from dynafs.sim.client import SimClient

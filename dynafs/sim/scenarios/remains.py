@@ -7,8 +7,10 @@ from dataclasses import replace
 import msgspec
 
 from dynafs.api.operating.reclaim import Reclaim
-from dynafs.ring.change import CODE_OFF, Change
-from dynafs.ring.fragments import SLOTS, Place
+from dynafs.core.ring.change import CODE_OFF, Change
+from dynafs.core.ring.fragments import SLOTS, Place
+from dynafs.core.wire.erasure import encode
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import HEALING
@@ -19,8 +21,6 @@ from dynafs.sim.scenarios.orphans import FOUND_S
 from dynafs.sim.scenarios.reclaim import long_grace
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import LARGE, MIDDLE, Stage, chunk_count, expect, restart_with, scenario, until
-from dynafs.wire.erasure import encode
-from dynafs.wire.segments import chunk_id_of
 
 WEEK_S = 600
 #: Every upload here counts as larger than what a power cut can keep out of an index.

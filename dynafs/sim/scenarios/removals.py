@@ -7,10 +7,12 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from dynafs.core.files import FileName
+from dynafs.core.ring.change import CODE_OFF, Change
+from dynafs.core.ring.fragments import Place, slot_of
+from dynafs.core.wire.fragments import origin_of, pack_fragment, payload_of
+from dynafs.core.wire.messages.chunks import StoreChunk
 from dynafs.errors import ChunkCorrupt
-from dynafs.files import FileName
-from dynafs.ring.change import CODE_OFF, Change
-from dynafs.ring.fragments import Place, slot_of
 from dynafs.sim.client import Target
 from dynafs.sim.coding.at_rest import body_at
 from dynafs.sim.coding.pieces import slot_places
@@ -30,8 +32,6 @@ from dynafs.sim.scenarios.coded_stage import (
 )
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import LARGE, Stage, expect, restart_with, resume_jobs, scenario, stop_jobs, until
-from dynafs.wire.fragments import origin_of, pack_fragment, payload_of
-from dynafs.wire.messages.chunks import StoreChunk
 
 ONE_CHUNK = 1024
 #: The jobs that would find or repair damage before a removal meets it.

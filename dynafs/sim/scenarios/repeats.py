@@ -5,17 +5,17 @@ import random
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TypeVar
 
-from dynafs.contents.outcomes import RequestKey
+from dynafs.core.files import FileName
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.messages.records import CommitVersion
 from dynafs.errors import ClockSkewed, Overloaded, QuorumError, RequestUnderWay
-from dynafs.files import FileName
-from dynafs.ring import file_hash
+from dynafs.objects.contents.outcomes import RequestKey
 from dynafs.services import Services
 from dynafs.sim.client import ConnectionFailed, SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.conditions import SMALL_WORLD, restart_some, trouble
 from dynafs.sim.scenarios.stage import Stage, expect, scenario
-from dynafs.wire.messages.records import CommitVersion
 
 #: Errors after which the client sends the same request again.
 TEMPORARY = (TimeoutError, ConnectionFailed, RequestUnderWay, QuorumError, Overloaded, ClockSkewed)

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 from itertools import count, pairwise, permutations
 
-from dynafs.files.versioning import VersioningMode
+from dynafs.core.files.versioning import VersioningMode
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.deleting import delete_many
 from dynafs.sim.environment.options import WorldOptions

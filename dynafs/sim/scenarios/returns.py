@@ -5,10 +5,11 @@ from contextlib import suppress
 from dataclasses import replace
 
 from dynafs.config.sections import DAY_S
+from dynafs.core.files import BucketPolicy
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.messages.records import StoreRecord
 from dynafs.errors import DynafsError
-from dynafs.files import BucketPolicy
-from dynafs.files.versioning import VersioningMode
-from dynafs.ring import file_hash
 from dynafs.sim.client import Target
 from dynafs.sim.environment.loop import Life
 from dynafs.sim.environment.world import HEALING
@@ -31,7 +32,6 @@ from dynafs.sim.scenarios.lost_majority import replace_disks
 from dynafs.sim.scenarios.ring import see_all
 from dynafs.sim.scenarios.stage import LARGE, MIDDLE, SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
 from dynafs.sim.versions.client import VersionClient
-from dynafs.wire.messages.records import StoreRecord
 
 FILE = Target("demo", "f")
 #: The absent member has only some of a file's chunks, and keeps its partitions.

@@ -4,9 +4,11 @@ import asyncio
 from contextlib import suppress
 from dataclasses import replace
 
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.messages.records import ReadRecord, StoreRecord
+from dynafs.core.wire.messages.trees import CompareTrees
 from dynafs.errors import StoreError
-from dynafs.files.versioning import VersioningMode
-from dynafs.ring import file_hash
 from dynafs.sim.client import Target
 from dynafs.sim.scenarios.absence_stage import (
     ABSENT,
@@ -26,8 +28,6 @@ from dynafs.sim.scenarios.lost_majority import replace_disks
 from dynafs.sim.scenarios.rollback import _restore, _snapshots
 from dynafs.sim.scenarios.stage import SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
 from dynafs.sim.versions.client import VersionClient
-from dynafs.wire.messages.records import ReadRecord, StoreRecord
-from dynafs.wire.messages.trees import CompareTrees
 
 #: Syncs that fail: more than a scenario makes.
 ALL_SYNCS = 1_000_000

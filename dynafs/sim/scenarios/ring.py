@@ -3,11 +3,11 @@
 import asyncio
 import random
 
+from dynafs.core.files import BucketPolicy, FileName
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.transition import Step
 from dynafs.errors import DynafsError
-from dynafs.files import BucketPolicy, FileName
-from dynafs.ring import file_hash
-from dynafs.ring.change import Change
-from dynafs.ring.transition import Step
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.network import NetworkConditions
 from dynafs.sim.environment.options import WorldOptions

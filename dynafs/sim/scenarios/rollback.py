@@ -2,10 +2,12 @@
 
 import asyncio
 
-from dynafs.causality.stamp import Stamp, hybrid_time
-from dynafs.files import BucketPolicy, FileName
-from dynafs.ports.progress import PEER_POSITION_FACT, Doubt
-from dynafs.ring.change import Change
+from dynafs.core.causality.stamp import Stamp, hybrid_time
+from dynafs.core.files import BucketPolicy, FileName
+from dynafs.core.ring.change import Change
+from dynafs.core.wire.messages.records import PrepareRecord
+from dynafs.core.wire.records import decode_record
+from dynafs.local.ports.progress import PEER_POSITION_FACT, Doubt
 from dynafs.sim.checks.checkers import TombstonesGone
 from dynafs.sim.checks.history import History
 from dynafs.sim.client import SimClient, Target
@@ -14,8 +16,6 @@ from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.run import REAP_MAX_S, wait_for
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
-from dynafs.wire.messages.records import PrepareRecord
-from dynafs.wire.records import decode_record
 
 
 async def _snapshots(stage: Stage, *names: str) -> dict[str, Platter]:

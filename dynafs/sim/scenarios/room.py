@@ -3,7 +3,7 @@
 import asyncio
 from dataclasses import replace
 
-from dynafs.ring.change import Change
+from dynafs.core.ring.change import Change
 from dynafs.sim.scenarios.coded_stage import THREE_AND_ONE, set_code
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, scenario

@@ -3,9 +3,9 @@
 import asyncio
 import random
 
-from dynafs.files import FileName
-from dynafs.files.versioning import VersioningMode
-from dynafs.gateway import BodyInfo, Write
+from dynafs.core.files import FileName
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.objects.gateway import BodyInfo, Write
 from dynafs.services import Services
 from dynafs.sim.assembling import copy
 from dynafs.sim.checks.checkers import newest_of

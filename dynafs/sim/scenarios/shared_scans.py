@@ -6,10 +6,10 @@ from collections import Counter
 from dataclasses import replace
 from typing import Any
 
-from dynafs.files import FileName
-from dynafs.files.versioning import VersioningMode
-from dynafs.ports import SiftedRecords, Store
-from dynafs.ring.change import Change
+from dynafs.core.files import FileName
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.core.ring.change import Change
+from dynafs.local.ports import SiftedRecords, Store
 from dynafs.sim.checks.checkers import newest_of
 from dynafs.sim.client import Target
 from dynafs.sim.environment.network import NetworkConditions

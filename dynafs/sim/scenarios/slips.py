@@ -4,11 +4,11 @@ import asyncio
 import random
 
 from dynafs.background.expiry.pauses import START_HOLD_S
-from dynafs.files.lifecycle import DAY_MS, Lifecycle, LifecycleRule
+from dynafs.core.files.lifecycle import DAY_MS, Lifecycle, LifecycleRule
+from dynafs.core.wire.messages.operations import ControlJob
 from dynafs.sim.aging import grow_old, set_rules
 from dynafs.sim.scenarios.conditions import SMALL_WORLD
 from dynafs.sim.scenarios.stage import Stage, expect, scenario
-from dynafs.wire.messages.operations import ControlJob
 
 #: Seconds in which a run of the job ends.
 RUN_S = 3.0

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 
 from dynafs.admin.maintenance.date_confirmation import utc_date
 from dynafs.config.sections import DAY_S
-from dynafs.files import FileName
-from dynafs.files.history.locks import Lock, Retention
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
-from dynafs.files.versioning import DefaultRetention, RetentionMode, VersioningMode
+from dynafs.core.files import FileName
+from dynafs.core.files.history.locks import Lock, Retention
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
+from dynafs.core.files.versioning import DefaultRetention, RetentionMode, VersioningMode
 from dynafs.services import Services
 from dynafs.sim.aging import apply_rules, grow_old, set_rules
 from dynafs.sim.checks.locks_hold import LocksHold, read_version

@@ -7,7 +7,8 @@ from typing import TypeVar
 
 import msgspec
 
-from dynafs.ring.change import Change
+from dynafs.core.ring.change import Change
+from dynafs.core.wire.messages.records import ReadRecord
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.links import LinkConditions
 from dynafs.sim.environment.options import WorldOptions
@@ -18,7 +19,6 @@ from dynafs.sim.scenarios.availability import make_available
 from dynafs.sim.scenarios.coded_stage import nodes_with, set_code, stored_file
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import Stage, expect, restart_with, resume_jobs, scenario, stop_jobs, until
-from dynafs.wire.messages.records import ReadRecord
 
 T = TypeVar("T")
 

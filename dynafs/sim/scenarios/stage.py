@@ -6,9 +6,9 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from dynafs.config import HealingSettings
+from dynafs.core.files import FileName
+from dynafs.core.ring import file_hash
 from dynafs.errors import DynafsError
-from dynafs.files import FileName
-from dynafs.ring import file_hash
 from dynafs.sim.checks.history import History
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.options import WorldOptions

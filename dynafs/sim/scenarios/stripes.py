@@ -2,7 +2,10 @@
 
 import asyncio
 
-from dynafs.ring.fragments import SLOTS, Place, slot_of
+from dynafs.core.ring.fragments import SLOTS, Place, slot_of
+from dynafs.core.wire.fragments import origin_of, pack_fragment, payload_of
+from dynafs.core.wire.messages.chunks import ReadChunk, StoreChunk
+from dynafs.core.wire.messages.message import Message
 from dynafs.sim.assembling import copy
 from dynafs.sim.client import Target
 from dynafs.sim.coding.at_rest import body_at
@@ -18,9 +21,6 @@ from dynafs.sim.scenarios.coded_stage import (
     stores_fragment,
 )
 from dynafs.sim.scenarios.stage import MIDDLE, Stage, expect, resume_jobs, scenario, stop_jobs
-from dynafs.wire.fragments import origin_of, pack_fragment, payload_of
-from dynafs.wire.messages.chunks import ReadChunk, StoreChunk
-from dynafs.wire.messages.message import Message
 
 
 def _expect_referenced(stage: Stage, path: str) -> None:

@@ -6,7 +6,8 @@ import random
 from msgspec.structs import replace
 
 from dynafs.config import HealingSettings, TimeoutSettings
-from dynafs.contents.outcomes import RequestKey
+from dynafs.core.wire.messages.records import CommitVersion
+from dynafs.objects.contents.outcomes import RequestKey
 from dynafs.sim.checks.checkers import Converged
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
@@ -26,7 +27,6 @@ from dynafs.sim.scenarios.stage import (
     stop_jobs,
     until,
 )
-from dynafs.wire.messages.records import CommitVersion
 
 #: n4 is outside the ring, so it forwards every commit.
 WITH_ENTRY_NODE = WorldOptions(nodes=4, founders=3, partitions=4)

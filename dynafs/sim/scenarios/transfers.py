@@ -5,10 +5,11 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from dynafs.causality.stamp import hybrid_time
-from dynafs.files import FileName
-from dynafs.jobs.cluster_throttle import REPAIR_SHARE_MIN
-from dynafs.ring.change import Change
+from dynafs.cluster.jobs.cluster_throttle import REPAIR_SHARE_MIN
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.core.files import FileName
+from dynafs.core.ring.change import Change
+from dynafs.core.wire.messages.ring import ReadPulled
 from dynafs.sim.client import Target
 from dynafs.sim.deleting import delete_many
 from dynafs.sim.environment.caps import CAPS
@@ -16,7 +17,6 @@ from dynafs.sim.environment.network import NetworkConditions
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, restart_with, resume_jobs, scenario, stop_jobs
-from dynafs.wire.messages.ring import ReadPulled
 
 OTHER_HEALERS = ("anti-entropy", "walk", "handoff", "scrub", "collection")
 DISTANT = NetworkConditions(delay_s=0.02, jitter_s=0.001)

@@ -3,10 +3,11 @@
 import asyncio
 from dataclasses import replace
 
-from dynafs.contents.outcomes import RequestKey
+from dynafs.core.files import BucketPolicy
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.core.wire.messages.records import StoreRecord
 from dynafs.errors import PreconditionFailed
-from dynafs.files import BucketPolicy
-from dynafs.files.versioning import VersioningMode
+from dynafs.objects.contents.outcomes import RequestKey
 from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.quorums.older_release import OLDER_WIRE_VERSION, read_one_owner, take_for_older
@@ -23,7 +24,6 @@ from dynafs.sim.scenarios.absence_stage import (
 )
 from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.stage import SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
-from dynafs.wire.messages.records import StoreRecord
 
 WORLD = WorldOptions(partitions=8)
 FILE = Target("demo", "f")

@@ -3,6 +3,8 @@
 import asyncio
 from dataclasses import replace
 
+from dynafs.core.wire.messages.ring import LearnRing
+from dynafs.core.wire.ring import encode_ring_state
 from dynafs.errors import DynafsError
 from dynafs.sim.client import Target
 from dynafs.sim.scenarios.absence import ABOVE_HARD
@@ -18,8 +20,6 @@ from dynafs.sim.scenarios.absence_stage import (
 )
 from dynafs.sim.scenarios.ring import see_all
 from dynafs.sim.scenarios.stage import LARGE, MIDDLE, Stage, expect, resume_jobs, scenario, stop_jobs
-from dynafs.wire.messages.ring import LearnRing
-from dynafs.wire.ring import encode_ring_state
 
 PATHS = [f"f{number}" for number in range(8)]
 #: More syncs than a scenario makes.

@@ -3,12 +3,12 @@
 import asyncio
 import math
 
-from dynafs.files import FileName
-from dynafs.files.history.changes import Purge, SetLegalHold, SetTags
-from dynafs.files.history.locks import Lock, Retention
-from dynafs.files.lifecycle import DAY_MS, Lifecycle, LifecycleRule
-from dynafs.files.tags import FILE_TAGS_MAX, encoded_tags
-from dynafs.files.versioning import RetentionMode, VersioningMode
+from dynafs.core.files import FileName
+from dynafs.core.files.history.changes import Purge, SetLegalHold, SetTags
+from dynafs.core.files.history.locks import Lock, Retention
+from dynafs.core.files.lifecycle import DAY_MS, Lifecycle, LifecycleRule
+from dynafs.core.files.tags import FILE_TAGS_MAX, encoded_tags
+from dynafs.core.files.versioning import RetentionMode, VersioningMode
 from dynafs.sim.aging import apply_rules, set_rules
 from dynafs.sim.checks.checkers import Converged, TombstonesGone
 from dynafs.sim.checks.history import History

@@ -4,14 +4,14 @@ import asyncio
 import random
 from itertools import permutations
 
-from dynafs.files import FileName
-from dynafs.files.history.changes import Purge, SetAcl, SetLegalHold, SetRetention, SetTags
-from dynafs.files.history.locks import Lock, Retention
-from dynafs.files.tags import encoded_tags
-from dynafs.files.versioning import RetentionMode, VersioningMode
-from dynafs.gateway import CopySource
-from dynafs.gateway.history import RestoreOutcome
-from dynafs.ring.change import Change
+from dynafs.core.files import FileName
+from dynafs.core.files.history.changes import Purge, SetAcl, SetLegalHold, SetRetention, SetTags
+from dynafs.core.files.history.locks import Lock, Retention
+from dynafs.core.files.tags import encoded_tags
+from dynafs.core.files.versioning import RetentionMode, VersioningMode
+from dynafs.core.ring.change import Change
+from dynafs.objects.gateway import CopySource
+from dynafs.objects.gateway.history import RestoreOutcome
 from dynafs.sim.aging import apply_rules
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import HEALING

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from dynafs.access import AccessKey
+from dynafs.core.access import AccessKey
 from dynafs.services import Services
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.links import LinkConditions

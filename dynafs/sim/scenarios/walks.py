@@ -6,14 +6,14 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
+from dynafs.core.files import FileName
 from dynafs.errors import ChunkCorrupt
-from dynafs.files import FileName
+from dynafs.local.storage.index.stored import stored_record
 from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import HEALING, SimNode
 from dynafs.sim.scenarios.coded_stage import THREE, put_coded, stored_file
 from dynafs.sim.scenarios.stage import MIDDLE, Stage, expect, restart_with, resume_jobs, scenario, stop_jobs, until
-from dynafs.storage.index.stored import stored_record
 
 DAY_S = 86_400.0
 #: Virtual seconds in which messages arrive and a walk of a few records ends.

@@ -3,13 +3,13 @@
 import asyncio
 import random
 
-from dynafs.files.lifecycle import Lifecycle
+from dynafs.core.files.lifecycle import Lifecycle
+from dynafs.core.wire.messages.batches import AcceptWrites
 from dynafs.sim.aging import apply_rules, grow_old, set_rules
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.conditions import SMALL_WORLD, restart_some, trouble
 from dynafs.sim.scenarios.stage import Stage, expect, resume_jobs, scenario, stop_jobs, until
-from dynafs.wire.messages.batches import AcceptWrites
 
 #: Seconds in which a run of the job ends.
 RUN_S = 2.0

@@ -6,11 +6,12 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Literal
 
-from dynafs.files import BucketPolicy, FileName
-from dynafs.files.history.changes import Purge
-from dynafs.files.history.locks import Lock, Retention
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
-from dynafs.files.versioning import RetentionMode, VersioningMode
+from dynafs.core.files import BucketPolicy, FileName
+from dynafs.core.files.history.changes import Purge
+from dynafs.core.files.history.locks import Lock, Retention
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
+from dynafs.core.files.versioning import RetentionMode, VersioningMode
+from dynafs.core.wire.messages.records import PrepareRecord
 from dynafs.sim.aging import apply_rules, set_rules
 from dynafs.sim.checks.checkers import Converged, TombstonesGone, holds, newest_of
 from dynafs.sim.checks.writable import check_writable
@@ -19,7 +20,6 @@ from dynafs.sim.run import CONVERGE_MAX_S, wait_for, wait_quiet
 from dynafs.sim.scenarios.conditions import SMALL_WORLD, restart_some, work
 from dynafs.sim.scenarios.stage import MIDDLE, Stage, expect, resume_jobs, scenario, stop_jobs, until
 from dynafs.sim.versions.client import VersionClient
-from dynafs.wire.messages.records import PrepareRecord
 
 HOUR_MS = 3_600_000
 DAY_MS = 86_400_000

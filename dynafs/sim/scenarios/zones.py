@@ -2,7 +2,7 @@
 
 import asyncio
 
-from dynafs.ring.change import Change
+from dynafs.core.ring.change import Change
 from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.availability import make_available

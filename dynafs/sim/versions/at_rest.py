@@ -4,13 +4,13 @@ import asyncio
 from itertools import cycle
 from typing import ClassVar
 
-from dynafs.files import FileName
+from dynafs.core.files import FileName
+from dynafs.core.wire.records import decode_record
 from dynafs.sim.checks.history import History
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken, SimulationStuck
 from dynafs.sim.versions.client import VersionClient
 from dynafs.sim.versions.log import MARKER
-from dynafs.wire.records import decode_record
 
 #: A delayed write or a lifecycle rule may still remove a version that was just listed.
 ATTEMPTS_MAX = 10

@@ -8,20 +8,20 @@ from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
-from dynafs.causality import Stamp
-from dynafs.contents.outcomes import RequestKey
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.acls import acl_of
+from dynafs.core.files.history.changes import Amendment, Purge, SetAcl, SetLegalHold, SetRetention, SetTags
+from dynafs.core.files.history.ids import number_of
+from dynafs.core.files.history.locks import NO_LOCK, Lock
+from dynafs.core.files.version import TAGS_FIELD
+from dynafs.core.files.versioning import DefaultRetention, RetentionMode, VersioningMode
+from dynafs.core.files.write_condition import WriteCondition
 from dynafs.errors import DynafsError, NotFound, VersionIsMarker, VersionLocked
-from dynafs.files import FileName, Version
-from dynafs.files.acls import acl_of
-from dynafs.files.history.changes import Amendment, Purge, SetAcl, SetLegalHold, SetRetention, SetTags
-from dynafs.files.history.ids import number_of
-from dynafs.files.history.locks import NO_LOCK, Lock
-from dynafs.files.version import TAGS_FIELD
-from dynafs.files.versioning import DefaultRetention, RetentionMode, VersioningMode
-from dynafs.files.write_condition import WriteCondition
-from dynafs.gateway import Attributes, BodyInfo, CopySource, Write
-from dynafs.gateway.authorization import ROOT_KEY
-from dynafs.gateway.history import START, ListedVersion, Position, Restore, Restored, RestoreOutcome
+from dynafs.objects.contents.outcomes import RequestKey
+from dynafs.objects.gateway import Attributes, BodyInfo, CopySource, Write
+from dynafs.objects.gateway.authorization import ROOT_KEY
+from dynafs.objects.gateway.history import START, ListedVersion, Position, Restore, Restored, RestoreOutcome
 from dynafs.services import Services
 from dynafs.sim.assembling import PIECE_BYTES, put_part
 from dynafs.sim.checks.history import History

@@ -4,13 +4,13 @@ import asyncio
 import random
 from collections.abc import Sequence
 
-from dynafs.files import FileName
-from dynafs.files.history.changes import Purge, SetLegalHold, SetRetention, SetTags
-from dynafs.files.history.locks import NO_LOCK, Lock, Retention
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
-from dynafs.files.tags import encoded_tags
-from dynafs.files.versioning import RetentionMode, VersioningMode
-from dynafs.gateway import CopySource
+from dynafs.core.files import FileName
+from dynafs.core.files.history.changes import Purge, SetLegalHold, SetRetention, SetTags
+from dynafs.core.files.history.locks import NO_LOCK, Lock, Retention
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
+from dynafs.core.files.tags import encoded_tags
+from dynafs.core.files.versioning import RetentionMode, VersioningMode
+from dynafs.objects.gateway import CopySource
 from dynafs.sim.aging import OLD_DAYS, apply_rules, set_rules
 from dynafs.sim.checks.history import History
 from dynafs.sim.environment.network import NetworkConditions

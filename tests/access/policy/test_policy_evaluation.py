@@ -2,12 +2,12 @@
 
 import pytest
 
-from dynafs.access import AccessKey, Action
-from dynafs.access.key import ROOT_KEY
-from dynafs.access.policy import context_of, parse_policy
-from dynafs.access.policy.bucket_rules import BucketRules
-from dynafs.access.policy.evaluation import evaluate
-from dynafs.access.policy.request import Request
+from dynafs.core.access import AccessKey, Action
+from dynafs.core.access.key import ROOT_KEY
+from dynafs.core.access.policy import context_of, parse_policy
+from dynafs.core.access.policy.bucket_rules import BucketRules
+from dynafs.core.access.policy.evaluation import evaluate
+from dynafs.core.access.policy.request import Request
 from tests.support.policy_documents import ARN, document, key_document, statement
 
 pytestmark = pytest.mark.everyday

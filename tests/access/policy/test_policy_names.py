@@ -2,12 +2,12 @@
 
 import pytest
 
-from dynafs.access import AccessKey, Action
-from dynafs.access.policy import context_of, parse_policy
-from dynafs.access.policy.bucket_rules import BucketRules
-from dynafs.access.policy.evaluation import evaluate
-from dynafs.access.policy.parser import stored_policy
-from dynafs.access.policy.request import Request
+from dynafs.core.access import AccessKey, Action
+from dynafs.core.access.policy import context_of, parse_policy
+from dynafs.core.access.policy.bucket_rules import BucketRules
+from dynafs.core.access.policy.evaluation import evaluate
+from dynafs.core.access.policy.parser import stored_policy
+from dynafs.core.access.policy.request import Request
 from dynafs.errors import PolicyInvalid
 from tests.support.policy_documents import document, statement
 

@@ -6,9 +6,9 @@ import random
 
 import pytest
 
-from dynafs.access.policy import parse_policy
-from dynafs.access.policy.parser import session_policy
-from dynafs.access.policy.patterns import patterns_for
+from dynafs.core.access.policy import parse_policy
+from dynafs.core.access.policy.parser import session_policy
+from dynafs.core.access.policy.patterns import patterns_for
 from dynafs.errors import PolicyInvalid
 from tests.support.policy_documents import ARN, document, statement
 

@@ -14,8 +14,8 @@ from dynafs.admin.census.census_report import CensusReport
 from dynafs.admin.census.copy_count import CopyCount
 from dynafs.cli.operating.census import take_census
 from dynafs.client import DynafsClient
-from dynafs.files.version import Record
-from dynafs.wire.records import decode_record
+from dynafs.core.files.version import Record
+from dynafs.core.wire.records import decode_record
 from tests.support.returning_nodes import until_records_agree
 from tests.support.waiting import until
 

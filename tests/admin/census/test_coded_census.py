@@ -12,17 +12,17 @@ from dynafs.admin.replicas.whereabouts import survival
 from dynafs.api.operating.placement import Survival
 from dynafs.api.operating.ring_changes import SetWeight
 from dynafs.client import DynafsClient
+from dynafs.core.ring.fragments import SLOTS, Place, fragment_id
+from dynafs.core.ring.placement import place
+from dynafs.core.ring.ring import Member
+from dynafs.core.ring.transition import RingState
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.erasure import encode
+from dynafs.core.wire.fragments import origin_of, pack_fragment, payload_of
+from dynafs.core.wire.messages.chunks import StatChunks
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import StoreError
-from dynafs.observe import metrics
-from dynafs.ring.fragments import SLOTS, Place, fragment_id
-from dynafs.ring.placement import place
-from dynafs.ring.ring import Member
-from dynafs.ring.transition import RingState
-from dynafs.ring.view import RingView
-from dynafs.wire.erasure import encode
-from dynafs.wire.fragments import origin_of, pack_fragment, payload_of
-from dynafs.wire.messages.chunks import StatChunks
-from dynafs.wire.segments import chunk_id_of
+from dynafs.local.observe import metrics
 from tests.cli.in_process import dynafs
 from tests.support.coding import change_ring, convert, turn_code_off, turn_code_on
 from tests.support.stored_files import flip, store

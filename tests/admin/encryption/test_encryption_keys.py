@@ -10,10 +10,10 @@ import pytest
 
 from dynafs.config.master_key import key_fingerprint
 from dynafs.config.time_limits import TimeLimits
-from dynafs.contents.chunker import BodyInfo
-from dynafs.contents.file_keys import Encryption
-from dynafs.files import FileName
-from dynafs.gateway import Write
+from dynafs.core.files import FileName
+from dynafs.objects.contents.chunker import BodyInfo
+from dynafs.objects.contents.file_keys import Encryption
+from dynafs.objects.gateway import Write
 from tests.admin.ring_changes.test_ring_recovery import add_node
 from tests.support import coding
 from tests.support.encryption import (

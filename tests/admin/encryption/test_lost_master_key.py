@@ -10,8 +10,8 @@ import pytest
 from dynafs.client import DynafsClient
 from dynafs.config.master_key import key_fingerprint
 from dynafs.config.time_limits import TimeLimits
-from dynafs.ring.merge import merged
-from dynafs.wire import features
+from dynafs.core.ring.merge import merged
+from dynafs.core.wire import features
 from tests.admin.encryption.test_encryption_keys import BOTH, NEW, NEW_KEY, put, restart, status
 from tests.recovery.test_export import export, files_in
 from tests.recovery.test_kept_keys import learn_from_earlier_release, wrapped_by

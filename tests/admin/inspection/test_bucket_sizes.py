@@ -7,7 +7,7 @@ from functools import partial
 
 from dynafs import __version__
 from dynafs.client import DynafsClient
-from dynafs.files.quota import Quota
+from dynafs.core.files.quota import Quota
 from tests.support.lost_nodes import request, run, wait_for
 from tests.support.waiting import until_equal
 

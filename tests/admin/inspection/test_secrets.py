@@ -8,7 +8,7 @@ from dynafs.config.loading import draft_settings
 from dynafs.config.origins import program_origins
 from dynafs.config.redaction import Redactor
 from dynafs.config.sections import MemberSettings, Settings, fields_of
-from dynafs.observe.recent_log import EVENT_LENGTH_MAX, LEVEL_EVENTS_MAX, RecentLog
+from dynafs.local.observe.recent_log import EVENT_LENGTH_MAX, LEVEL_EVENTS_MAX, RecentLog
 from tests.support.local_cluster import SECRET
 from tests.support.lost_nodes import run
 

@@ -9,10 +9,10 @@ import structlog
 
 from dynafs.admin.joining import join_tokens
 from dynafs.client import DynafsClient
+from dynafs.core.wire.identity import Identity
+from dynafs.core.wire.join import JoinToken, NewcomerExchange
 from dynafs.errors import JoinRefused, ServerRefused
-from dynafs.peers.joining import redeem
-from dynafs.wire.identity import Identity
-from dynafs.wire.join import JoinToken, NewcomerExchange
+from dynafs.local.peers.joining import redeem
 from tests.cli.in_process import dynafs
 from tests.support.local_cluster import SECRET, LocalCluster
 

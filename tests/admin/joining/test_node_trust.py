@@ -8,18 +8,18 @@ import pytest
 from aiohttp import ClientSession
 
 from dynafs.config import TimeoutSettings
+from dynafs.core.files import FileName
+from dynafs.core.ring.node_keys import fingerprint
+from dynafs.core.wire.handshake import WIRE_VERSION, Hello
+from dynafs.core.wire.identity import Identity
+from dynafs.core.wire.messages.operations import SetDraining
+from dynafs.core.wire.messages.records import ReadRecord
+from dynafs.core.wire.messages.ring import AddStoreKey, AskIntroduction, PrepareRing, ShareKeptKeys
 from dynafs.errors import PeerRefused, PeerUnreachable
-from dynafs.files import FileName
+from dynafs.local.peers.asking import ask_at
+from dynafs.local.peers.credentials import Credentials
 from dynafs.node import Node
-from dynafs.peers.asking import ask_at
-from dynafs.peers.credentials import Credentials
-from dynafs.ring.node_keys import fingerprint
 from dynafs.system import SystemClock
-from dynafs.wire.handshake import WIRE_VERSION, Hello
-from dynafs.wire.identity import Identity
-from dynafs.wire.messages.operations import SetDraining
-from dynafs.wire.messages.records import ReadRecord
-from dynafs.wire.messages.ring import AddStoreKey, AskIntroduction, PrepareRing, ShareKeptKeys
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.ports import free_port
 from tests.support.returning_nodes import PATIENT

@@ -8,12 +8,12 @@ import pytest
 from dynafs.admin.ring_changes.capacity import capacity_of
 from dynafs.admin.survey.node_status import NodeReport
 from dynafs.client import DynafsClient
-from dynafs.ring import Member, place
-from dynafs.ring.change import Change
-from dynafs.ring.plan import make_plan
-from dynafs.ring.transition import RingState
-from dynafs.ring.view import RingView
-from dynafs.wire.messages.ring import DiskSpace, DiskStatus, NodeStatus
+from dynafs.core.ring import Member, place
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.plan import make_plan
+from dynafs.core.ring.transition import RingState
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.messages.ring import DiskSpace, DiskStatus, NodeStatus
 from tests.cli.in_process import dynafs
 
 DOWN, OLD = NodeReport(problem="peer_unreachable"), NodeReport()

@@ -7,11 +7,11 @@ from dynafs.admin.ring_changes.room import check_room, shortages
 from dynafs.admin.survey.node_status import NodeReport
 from dynafs.api.operating.coding import Tolerance
 from dynafs.cli.operating.coding import tolerance_in_words
+from dynafs.core.ring import Member, place
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.plan import make_plan
+from dynafs.core.wire.messages.ring import ChunkForms, DiskSpace, DiskStatus, NodeStatus
 from dynafs.errors import ChangeRefused
-from dynafs.ring import Member, place
-from dynafs.ring.change import Change
-from dynafs.ring.plan import make_plan
-from dynafs.wire.messages.ring import ChunkForms, DiskSpace, DiskStatus, NodeStatus
 
 pytestmark = pytest.mark.everyday
 

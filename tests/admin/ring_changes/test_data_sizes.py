@@ -3,10 +3,10 @@
 from dynafs.admin.ring_changes.data_sizes import partition_size
 from dynafs.admin.ring_changes.room import shortages
 from dynafs.admin.survey.node_status import NodeReport
-from dynafs.ring import Member, place
-from dynafs.ring.absence import plan_vacating
-from dynafs.ring.transition import RingState
-from dynafs.wire.messages.ring import ChunkForms, CodingStatus, DiskSpace, DiskStatus, NodeStatus
+from dynafs.core.ring import Member, place
+from dynafs.core.ring.absence import plan_vacating
+from dynafs.core.ring.transition import RingState
+from dynafs.core.wire.messages.ring import ChunkForms, CodingStatus, DiskSpace, DiskStatus, NodeStatus
 
 MIB = 1 << 20
 RING = place(tuple(Member(name, name) for name in "abcd"), 256, 3)

@@ -7,9 +7,9 @@ import shutil
 
 import pytest
 
+from dynafs.core.files import FileName
+from dynafs.core.ring import file_hash
 from dynafs.errors import PlanOutdated
-from dynafs.files import FileName
-from dynafs.ring import file_hash
 from tests.support.lost_nodes import request, run, trust_as_advised, wait_for
 from tests.support.ports import free_port
 from tests.support.returning_nodes import PATIENT, shorten_wait_after_loss, until_records_agree

@@ -6,13 +6,13 @@ from contextlib import suppress
 import pytest
 from structlog.testing import capture_logs
 
-from dynafs.access.key import ROOT_KEY, AccessKey
 from dynafs.api.oidc import ProviderSpec, RoleSpec
 from dynafs.api.spec import BucketSpec, Spec
 from dynafs.client import NotificationRule
+from dynafs.core.access.key import ROOT_KEY, AccessKey
+from dynafs.core.wire import features
 from dynafs.errors import NotSafe, RequestInvalid
 from dynafs.node import Node
-from dynafs.wire import features
 from tests.contract.policies import document
 from tests.support.oidc import HOME_POLICY
 from tests.support.waiting import until

@@ -11,8 +11,8 @@ from urllib.parse import urlsplit
 import pytest
 
 from dynafs.client import DynafsClient
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import ServerRefused
-from dynafs.wire.segments import chunk_id_of
 from tests.admin.space.stock import MIB, leave_upload
 from tests.cli.in_process import dynafs
 from tests.support.local_cluster import LocalCluster
@@ -148,10 +148,10 @@ async def test_the_options_that_the_list_of_uploads_advises_abort_a_recent_one(n
 @pytest.fixture
 async def silent_uploads(node, client, monkeypatch):
     """Fill the disk with uploads that lack their last MiB; yield the reader, writer and body of each."""
-    monkeypatch.setattr("dynafs.contents.open_chunk.KEPT_PERCENT_MAX", 0)
-    monkeypatch.setattr("dynafs.contents.open_chunk.LAG_ON_FULL_DISK_S_MAX", math.inf)
+    monkeypatch.setattr("dynafs.objects.contents.open_chunk.KEPT_PERCENT_MAX", 0)
+    monkeypatch.setattr("dynafs.objects.contents.open_chunk.LAG_ON_FULL_DISK_S_MAX", math.inf)
     # All uploads must be checked before the first ones that end have freed their space.
-    monkeypatch.setattr("dynafs.contents.open_chunk.DISK_CHECK_INTERVAL_S", 0.05)
+    monkeypatch.setattr("dynafs.objects.contents.open_chunk.DISK_CHECK_INTERVAL_S", 0.05)
     uploads = []
     for number in range(12):
         reader, writer = await asyncio.open_connection("127.0.0.1", urlsplit(node.url()).port)
@@ -192,7 +192,7 @@ async def test_one_silent_upload_does_not_keep_the_space_of_those_that_have_ende
 
 
 async def test_full_disk_ends_silent_uploads(node, client, silent_uploads, monkeypatch):
-    monkeypatch.setattr("dynafs.contents.open_chunk.LAG_ON_FULL_DISK_S_MAX", 0)
+    monkeypatch.setattr("dynafs.objects.contents.open_chunk.LAG_ON_FULL_DISK_S_MAX", 0)
     await until_writable(node, client)
     reader, _, _ = silent_uploads[0]
     assert b" 408 " in await reader.readline()

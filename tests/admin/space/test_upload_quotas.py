@@ -6,8 +6,8 @@ from dynafs.api.headers import SPEC_FORMAT
 from dynafs.api.older_clients import CURRENT_FORMAT
 from dynafs.api.spec import BucketSpec, Spec
 from dynafs.client import DynafsClient
+from dynafs.core.files.quota import Quota
 from dynafs.errors import ServerRefused
-from dynafs.files.quota import Quota
 from tests.admin.space.stock import leave_upload, put_part
 from tests.support.lost_nodes import request, run
 

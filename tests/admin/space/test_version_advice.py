@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from tests.cli.test_rule_slips import client, said, until_left  # noqa: F401  a fixture
 
 

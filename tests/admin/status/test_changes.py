@@ -8,7 +8,7 @@ import pytest
 from dynafs.admin.status import changes
 from dynafs.admin.survey.node_health import Survey
 from dynafs.admin.survey.node_status import NodeReport
-from dynafs.wire.messages.ring import NodeStatus
+from dynafs.core.wire.messages.ring import NodeStatus
 from tests.support.waiting import WAIT_S_MAX
 
 pytestmark = pytest.mark.everyday

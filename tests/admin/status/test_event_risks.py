@@ -11,12 +11,12 @@ import pytest
 from structlog.testing import capture_logs
 
 import dynafs
+from dynafs.cluster.membership.disk_history import REAPED_FACT
 from dynafs.errors import RequestInvalid, StoreFailed
-from dynafs.membership.disk_history import REAPED_FACT
-from dynafs.observe.event_risks import IN_STATUS, NO_RISK
-from dynafs.storage.checkpoints import CheckpointWriter
-from dynafs.storage.chunk_batch import ChunkBatch
-from dynafs.storage.posix_root import PosixRoot
+from dynafs.local.observe.event_risks import IN_STATUS, NO_RISK
+from dynafs.local.storage.checkpoints import CheckpointWriter
+from dynafs.local.storage.chunk_batch import ChunkBatch
+from dynafs.local.storage.posix_root import PosixRoot
 from tests.admin.status.test_next_steps import follow, texts_in
 from tests.support.local_cluster import set_data_aside
 from tests.support.lost_nodes import request, run, wait_for
@@ -158,8 +158,8 @@ async def test_a_damaged_row_that_is_no_record_is_reported(alone):
 
 
 async def test_dropped_events_are_reported(make_cluster, monkeypatch):
-    monkeypatch.setattr("dynafs.events.backlog.BACKLOG_BYTES_MAX", 1)
-    monkeypatch.setattr("dynafs.events.backlog.SCAN_S", 0.05)
+    monkeypatch.setattr("dynafs.objects.events.backlog.BACKLOG_BYTES_MAX", 1)
+    monkeypatch.setattr("dynafs.objects.events.backlog.SCAN_S", 0.05)
     cluster = make_cluster(count=1, n=1, r=1, w=1)
     await cluster.start()
     for line in ("mb demo", f"target set dead http://127.0.0.1:{free_port()}", "notify add demo dead"):

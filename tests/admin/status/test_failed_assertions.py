@@ -6,11 +6,11 @@ import re
 
 import pytest
 
+from dynafs.core.wire.messages.trees import CompareRecords
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import PeerRefused, StoreFailed
-from dynafs.ports import LiveChunks
-from dynafs.storage.chunk_batch import ChunkBatch
-from dynafs.wire.messages.trees import CompareRecords
-from dynafs.wire.segments import chunk_id_of
+from dynafs.local.ports import LiveChunks
+from dynafs.local.storage.chunk_batch import ChunkBatch
 from tests.support.lost_nodes import request, run
 from tests.support.planted_faults import compact_every_segment
 from tests.support.waiting import until
@@ -52,7 +52,7 @@ async def test_compaction_that_overlooks_a_live_chunk_removes_nothing(cluster, m
     for at in cluster.names:
         ((node, text),) = (await shown(cluster, at)).items()
         assert node == "n2"
-        assert re.fullmatch(r"dynafs/storage/segment_table.py:\d+, .*: segment 1 still has 1 live chunks", text)
+        assert re.fullmatch(r"dynafs/local/storage/segment_table.py:\d+, .*: segment 1 still has 1 live chunks", text)
     assert "in the log of n2 - then clear the warning with" in await run(cluster, "status", "n3", code=1)
     # Else the restart that clears the warning would wait for ever.
     await run(cluster, "ring check")
@@ -83,8 +83,8 @@ async def test_requests_and_commits_fail_alone_and_are_logged_once(cluster, monk
     places = {node: text.partition(":")[0] for node, text in (await shown(cluster, "n2")).items()}
     assert places == {
         "n1": "dynafs/http/native/buckets.py",
-        "n2": "dynafs/replica/disk_gate.py",
-        "n3": "dynafs/storage/chunk_table.py",
+        "n2": "dynafs/cluster/replica/disk_gate.py",
+        "n3": "dynafs/local/storage/chunk_table.py",
     }
     assert (await request(cluster, "n1", "/v1/files/demo/g?w=3", "PUT", data=BODY))[0] == 201
 
@@ -101,4 +101,4 @@ async def test_failures_that_nobody_waits_for_are_shown(cluster, monkeypatch):
     await shown(cluster, "n1")
     monkeypatch.undo()
     places = {node: text.partition(":")[0] for node, text in (await shown(cluster, "n3")).items()}
-    assert places == {"n1": "dynafs/replica/hints.py", "n2": "dynafs/jobs/job.py"}
+    assert places == {"n1": "dynafs/cluster/replica/hints.py", "n2": "dynafs/cluster/jobs/job.py"}

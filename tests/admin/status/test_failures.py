@@ -13,10 +13,10 @@ import pytest
 
 from dynafs import errors
 from dynafs.admin.notices.damper import DELAY_CHECKS
+from dynafs.core.wire.messages.records import ScanRecords
 from dynafs.errors.blame import blame_of
 from dynafs.http.errors import status_of
-from dynafs.storage.chunk_batch import ChunkBatch
-from dynafs.wire.messages.records import ScanRecords
+from dynafs.local.storage.chunk_batch import ChunkBatch
 from tests.support.event_receiver import EventReceiver
 from tests.support.lost_nodes import request, run
 from tests.support.waiting import until, until_equal
@@ -162,7 +162,7 @@ async def fail_entries(_bucket, entries, *_):
 @pytest.mark.parametrize(
     ("path", "target", "value"),
     [
-        ("/v1/watch/demo", "listening.listeners.LISTENERS_PER_KEY_MAX", 0),
+        ("/v1/watch/demo", "objects.listening.listeners.LISTENERS_PER_KEY_MAX", 0),
         ("/v1/files/demo/f?r=1", "http.connections.connection_limits.ConnectionLimits.admit", lambda *_: "address"),
         (
             "/v1/files/demo/f?r=1",

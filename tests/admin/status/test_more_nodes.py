@@ -14,7 +14,7 @@ from dynafs.cli.nodes.loop_watch import Counters, LoopWatch, counters_of, is_sat
 from dynafs.cli.nodes.managed import MACHINE_FILE, ManagedDirectory
 from dynafs.cli.nodes.seat import Roster, Seat, Volume
 from dynafs.config import cgroups
-from dynafs.storage.directory import SETTINGS_FILE
+from dynafs.local.storage.directory import SETTINGS_FILE
 from tests.support.lost_nodes import request, run
 
 pytestmark = pytest.mark.everyday

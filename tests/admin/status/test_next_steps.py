@@ -25,7 +25,7 @@ HELPERS = (
     "admin/self_healing/rebuilds.py",
     "admin/survey/rollback_report.py",
     "admin/space/advice.py",
-    "access/role_warnings.py",
+    "core/access/role_warnings.py",
 )
 AT_ONCE = {"out_after_s": 0.5, "rebuild_after_s": 0.5}
 #: Stands for every value: it is a valid name, number and path.

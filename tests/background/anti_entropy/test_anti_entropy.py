@@ -10,10 +10,10 @@ from aiohttp import ClientSession
 
 from dynafs.background.anti_entropy import tree_comparison
 from dynafs.background.anti_entropy.tree_comparison import TreeReader
+from dynafs.core.files import FileName
+from dynafs.core.ring import LEAF_COUNT
+from dynafs.core.wire.messages.trees import CompareTrees, ReadLeaves
 from dynafs.errors import PeerRefused
-from dynafs.files import FileName
-from dynafs.ring import LEAF_COUNT
-from dynafs.wire.messages.trees import CompareTrees, ReadLeaves
 from tests.support.file_requests import put, stored_time
 from tests.support.local_cluster import shares_cluster
 from tests.support.returning_nodes import PATIENT, launch_prepared, shorten_wait_after_loss, until_records_agree

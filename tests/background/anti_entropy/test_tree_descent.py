@@ -7,7 +7,7 @@ from bisect import bisect_left
 import pytest
 
 from dynafs.background.anti_entropy.tree_descent import Descent, Ranges
-from dynafs.ring import LEAF_COUNT
+from dynafs.core.ring import LEAF_COUNT
 
 pytestmark = pytest.mark.everyday
 

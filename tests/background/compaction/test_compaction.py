@@ -6,11 +6,11 @@ import os
 import pytest
 
 from dynafs.background.compaction.job import Compactor
+from dynafs.cluster.jobs.job import JobRegistry
+from dynafs.cluster.jobs.throttle import Throttle
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import StoreError
-from dynafs.jobs.job import JobRegistry
-from dynafs.jobs.throttle import Throttle
 from dynafs.system import SystemClock
-from dynafs.wire.segments import chunk_id_of
 from tests.storage.test_failing_disk import failing_writes, until_written
 from tests.support.compression import run_compaction
 from tests.support.waiting import until

@@ -5,9 +5,9 @@ import shutil
 
 import pytest
 
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import StoreFailed
-from dynafs.storage.posix_disk import PosixFile
-from dynafs.wire.segments import chunk_id_of
+from dynafs.local.storage.posix_disk import PosixFile
 from tests.support.compression import run_compaction, text
 from tests.support.store_rows import fail_index
 

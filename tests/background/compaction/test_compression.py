@@ -10,11 +10,11 @@ import msgspec
 import pytest
 
 from dynafs.background.compaction import job as compaction
+from dynafs.core.wire.segments import chunk_id_of, encode_entry_header
 from dynafs.errors import ChunkCorrupt
-from dynafs.storage import segment_table
-from dynafs.storage.posix_disk import PosixFile
-from dynafs.storage.segments import PREALLOCATED_SIZE_BYTES
-from dynafs.wire.segments import chunk_id_of, encode_entry_header
+from dynafs.local.storage import segment_table
+from dynafs.local.storage.posix_disk import PosixFile
+from dynafs.local.storage.segments import PREALLOCATED_SIZE_BYTES
 from tests.support import disks
 from tests.support.compression import compactor_of, run_compaction, text
 from tests.support.overtaking import precede

@@ -7,9 +7,9 @@ import pytest
 
 from dynafs.background.compaction import job as compaction
 from dynafs.background.repair.job_runs import run_to_end
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import StoreFailed
-from dynafs.storage import dead_records
-from dynafs.wire.segments import chunk_id_of
+from dynafs.local.storage import dead_records
 from tests.support.compression import compactor_of, run_compaction
 from tests.support.waiting import until
 
@@ -34,7 +34,7 @@ async def put_records(store, keys, size_bytes):
 async def tabled(posix_box, monkeypatch):
     """Return a store with 8 MB of records in many tables."""
     for module in ("rocks_index", "rocks_options"):
-        monkeypatch.setattr(f"dynafs.storage.index.{module}.table_size_bytes", lambda _: 200_000)
+        monkeypatch.setattr(f"dynafs.local.storage.index.{module}.table_size_bytes", lambda _: 200_000)
     store = posix_box.open()
     for _ in range(2):
         await put_records(store, KEYS, 20_000)

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 import pytest
 
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from tests.support.versioned_world import BUCKET, run_with_bucket
 from tests.support.world_steps import run_job
 

@@ -5,10 +5,10 @@ from functools import partial
 
 import pytest
 
-from dynafs.files import FileName
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
-from dynafs.files.name import OUTCOMES_BUCKET
-from dynafs.ring import file_hash
+from dynafs.core.files import FileName
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
+from dynafs.core.files.name import OUTCOMES_BUCKET
+from dynafs.core.ring import file_hash
 from tests.background.test_removal_conditions import ALONE, KEY, run
 from tests.support.overtaking import precede
 from tests.support.versioned_world import BUCKET, run_with_bucket, with_bucket

@@ -10,12 +10,12 @@ from msgspec.structs import replace
 
 from dynafs.background.expiry.backlog import Backlog, Tally
 from dynafs.config import HealingSettings
+from dynafs.core.files import FileName
+from dynafs.core.files.history.changes import Purge
+from dynafs.core.files.lifecycle import SETTING, Lifecycle, LifecycleRule
+from dynafs.core.files.name import UPLOADS_BUCKET
 from dynafs.errors import Overloaded
-from dynafs.files import FileName
-from dynafs.files.history.changes import Purge
-from dynafs.files.lifecycle import SETTING, Lifecycle, LifecycleRule
-from dynafs.files.name import UPLOADS_BUCKET
-from dynafs.gateway.deletion import Removal
+from dynafs.objects.gateway.deletion import Removal
 from dynafs.sim.assembling import begin_upload
 from dynafs.sim.client import Target
 from dynafs.sim.environment.links import LinkConditions

@@ -10,7 +10,7 @@ from random import Random
 
 import pytest
 
-from dynafs.files.lifecycle import DAY_MS, Lifecycle
+from dynafs.core.files.lifecycle import DAY_MS, Lifecycle
 from tests.background.expiry.test_pace import deleted, on_one_node
 from tests.background.expiry.test_slips import order, purge
 from tests.support.versioned_world import Bucket

@@ -5,12 +5,12 @@ from datetime import date
 
 import pytest
 
-from dynafs.files.history.changes import Purge
-from dynafs.files.lifecycle import DAY_MS, SETTING, Lifecycle, LifecycleRule
-from dynafs.files.name import UPLOADS_BUCKET
-from dynafs.files.versioning import VersioningMode
+from dynafs.core.files.history.changes import Purge
+from dynafs.core.files.lifecycle import DAY_MS, SETTING, Lifecycle, LifecycleRule
+from dynafs.core.files.name import UPLOADS_BUCKET
+from dynafs.core.files.versioning import VersioningMode
+from dynafs.core.wire.messages.operations import ControlJob
 from dynafs.sim.scenarios.stage import until
-from dynafs.wire.messages.operations import ControlJob
 from tests.background.expiry.test_pace import deleted, left, on_one_node, paths, set_rule, start
 from tests.support.versioned_world import Bucket, name_of
 

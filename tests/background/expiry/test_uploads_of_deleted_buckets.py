@@ -1,7 +1,7 @@
 """The open uploads of a bucket end with it."""
 
-from dynafs.files import FileName
-from dynafs.files.name import UPLOADS_BUCKET
+from dynafs.core.files import FileName
+from dynafs.core.files.name import UPLOADS_BUCKET
 from dynafs.sim.assembling import begin_upload
 from dynafs.sim.client import Target
 from tools.bench.counted_cluster import with_cluster

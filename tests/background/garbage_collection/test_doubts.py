@@ -6,13 +6,13 @@ from functools import partial
 import msgspec
 import pytest
 
-from dynafs.ring.change import Change
+from dynafs.core.ring.change import Change
+from dynafs.core.wire.messages.reclaim import ControlReclaim
+from dynafs.core.wire.messages.scans import ScanUses
+from dynafs.core.wire.messages.trees import CompareRecords
+from dynafs.core.wire.records import record_digest
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.sim.scenarios.ring import change
-from dynafs.wire.messages.reclaim import ControlReclaim
-from dynafs.wire.messages.scans import ScanUses
-from dynafs.wire.messages.trees import CompareRecords
-from dynafs.wire.records import record_digest
-from dynafs.wire.segments import chunk_id_of
 from tests.background.test_removal_conditions import ALONE, KEY, UPLOAD, run
 from tests.support.overtaking import overtake_reply
 from tests.support.versioned_world import name_of, run_with_bucket

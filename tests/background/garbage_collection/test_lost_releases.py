@@ -5,10 +5,10 @@ import os
 import pytest
 
 from dynafs.client import DynafsClient
-from dynafs.contents.references import ReferenceNotifier
-from dynafs.files import FileName
-from dynafs.wire.messages.records import StoreRecord
-from dynafs.wire.segments import chunk_id_of
+from dynafs.core.files import FileName
+from dynafs.core.wire.messages.records import StoreRecord
+from dynafs.core.wire.segments import chunk_id_of
+from dynafs.objects.contents.references import ReferenceNotifier
 from tests.support.waiting import until
 
 QUICK = {"collection_interval_s": 0.1, "collection_grace_s": 0.3, "reference_age_s": 1.0}

@@ -8,16 +8,16 @@ import pytest
 
 from dynafs.background.garbage_collection.orphan_reports import OrphanReport, must_hold
 from dynafs.background.garbage_collection.orphans import Tally
+from dynafs.cluster.membership.poll import Poll
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.messages.reclaim import ControlReclaim
+from dynafs.core.wire.messages.references import FindUploads
+from dynafs.core.wire.messages.scans import ScanUses
+from dynafs.core.wire.messages.trees import CompareRecords, CompareTrees
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import PeerUnreachable
-from dynafs.membership.poll import Poll
-from dynafs.ports.rows import Gap
-from dynafs.ring import file_hash
+from dynafs.local.ports.rows import Gap
 from dynafs.sim.environment.loss_file import SimLossFile
-from dynafs.wire.messages.reclaim import ControlReclaim
-from dynafs.wire.messages.references import FindUploads
-from dynafs.wire.messages.scans import ScanUses
-from dynafs.wire.messages.trees import CompareRecords, CompareTrees
-from dynafs.wire.segments import chunk_id_of
 from tests.support.versioned_world import name_of, run_with_bucket
 from tests.support.world_steps import block, record_of, run_job
 

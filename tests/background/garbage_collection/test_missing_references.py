@@ -6,16 +6,16 @@ import os
 import pytest
 
 from dynafs.background.garbage_collection import backstop
-from dynafs.contents.assembly import Assembly
-from dynafs.contents.chunker import BodyInfo, UploadPlan
-from dynafs.contents.publish import WriteTarget
+from dynafs.core.files import FileName
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.records import decode_record
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import WriteQuorumLost
-from dynafs.files import FileName
-from dynafs.ring import file_hash
+from dynafs.local.storage.index.row_codecs import encode_reference
+from dynafs.objects.contents.assembly import Assembly
+from dynafs.objects.contents.chunker import BodyInfo, UploadPlan
+from dynafs.objects.contents.publish import WriteTarget
 from dynafs.sim.client import pieces_of
-from dynafs.storage.index.row_codecs import encode_reference
-from dynafs.wire.records import decode_record
-from dynafs.wire.segments import chunk_id_of
 from tests.admin.census.test_census import census
 from tests.support.file_requests import get, put
 from tests.support.waiting import until
@@ -156,7 +156,7 @@ async def test_copy_that_outlasts_its_chunks_is_not_committed(make_cluster, sess
 
 async def test_walk_resumes_after_a_restart(make_cluster, session, monkeypatch) -> None:
     monkeypatch.setattr("dynafs.background.scrub.record_walk.PAGE_RECORDS", 2)
-    monkeypatch.setattr("dynafs.jobs.schedule.POSITION_INTERVAL_S", 0)
+    monkeypatch.setattr("dynafs.cluster.jobs.schedule.POSITION_INTERVAL_S", 0)
     cluster = make_cluster(**SINGLE)
     await cluster.start()
     for number in range(20):

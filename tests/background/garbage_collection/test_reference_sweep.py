@@ -3,7 +3,7 @@
 import pytest
 
 from dynafs.background.garbage_collection.reference_sweep import ReferenceSweep
-from dynafs.wire.segments import chunk_id_of
+from dynafs.core.wire.segments import chunk_id_of
 
 pytestmark = pytest.mark.everyday
 

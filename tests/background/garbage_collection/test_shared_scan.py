@@ -6,11 +6,11 @@ import os
 import msgspec
 import pytest
 
+from dynafs.core.files import FileName
+from dynafs.core.files.manifest import PAGE_CHUNKS, split_ids
+from dynafs.core.wire.messages.scans import END_KEY, Cursor, ScanUses, checked_uses
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import PeerRefused
-from dynafs.files import FileName
-from dynafs.files.manifest import PAGE_CHUNKS, split_ids
-from dynafs.wire.messages.scans import END_KEY, Cursor, ScanUses, checked_uses
-from dynafs.wire.segments import chunk_id_of
 from tests.background.garbage_collection.test_missing_references import (
     BODY,
     CHUNK_ID,

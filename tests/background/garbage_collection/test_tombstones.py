@@ -7,12 +7,12 @@ import msgspec
 from aiohttp import ClientSession
 
 from dynafs.api.buckets import NewBucket
-from dynafs.causality import Stamp
-from dynafs.causality.stamp import hybrid_time
 from dynafs.client import DynafsClient
-from dynafs.files import FileName
-from dynafs.wire.messages.records import PrepareRecord
-from dynafs.wire.records import record_digest
+from dynafs.core.causality import Stamp
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.core.files import FileName
+from dynafs.core.wire.messages.records import PrepareRecord
+from dynafs.core.wire.records import record_digest
 from tests.support.clocks import let_time_pass
 
 

@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from dynafs.wire.segments import chunk_id_of
+from dynafs.core.wire.segments import chunk_id_of
 from tests.background.garbage_collection.test_missing_references import (
     QUICK,
     SINGLE,

@@ -6,7 +6,7 @@ import pytest
 from aiohttp import ClientSession
 
 from dynafs.api.operating.ring_changes import SetWeight
-from dynafs.files import FileName
+from dynafs.core.files import FileName
 from tests.support.coding import change_ring
 from tests.support.file_requests import put
 from tests.support.waiting import until, until_equal

@@ -4,10 +4,10 @@ import asyncio
 
 import pytest
 
-from dynafs.ring import file_hash
-from dynafs.ring.change import Change
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.change import Change
+from dynafs.core.wire.messages.trees import CompareRecords
 from dynafs.sim.scenarios.ring import change, settled
-from dynafs.wire.messages.trees import CompareRecords
 from tests.background.test_removal_conditions import ALONE, KEY, run, with_hints
 from tests.support.overtaking import overtake, overtake_reply
 from tests.support.versioned_world import name_of, run_with_bucket

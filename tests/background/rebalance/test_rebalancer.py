@@ -7,10 +7,10 @@ import msgspec
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.files.name import FileName
+from dynafs.core.files.name import FileName
+from dynafs.core.ring import file_hash
+from dynafs.core.ring.view import RingView
 from dynafs.node import Node
-from dynafs.ring import file_hash
-from dynafs.ring.view import RingView
 from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port
 from tests.support.returning_nodes import launch_prepared

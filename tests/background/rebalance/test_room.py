@@ -8,7 +8,7 @@ import pytest
 from dynafs.api.operating.ring_changes import Leave
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
-from dynafs.storage.posix_disk import PosixDisk, PosixFile
+from dynafs.local.storage.posix_disk import PosixDisk, PosixFile
 from tests.support.coding import turn_code_on
 from tests.support.lost_nodes import request, run, wait_for
 

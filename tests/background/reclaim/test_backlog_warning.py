@@ -6,7 +6,7 @@ import os
 import pytest
 
 from dynafs.background.reclaim import watch
-from dynafs.wire.segments import chunk_id_of
+from dynafs.core.wire.segments import chunk_id_of
 from tests.support.waiting import until, until_equal
 
 pytestmark = pytest.mark.everyday

@@ -3,7 +3,7 @@
 import asyncio
 
 from dynafs.config.time_limits import TimeLimits
-from dynafs.files import FileName
+from dynafs.core.files import FileName
 from tests.support.lost_nodes import request, run, wait_for
 from tests.support.rows_read import rows_read
 from tests.support.waiting import until

@@ -5,14 +5,14 @@ from functools import partial
 
 import pytest
 
+from dynafs.core.files import FileName
+from dynafs.core.files.history.changes import SetLegalHold
+from dynafs.core.ring import file_hash
+from dynafs.core.wire.messages.records import ReadRecord
+from dynafs.core.wire.messages.ring import AskStatus, ReadRing
 from dynafs.errors import StoreFailed
-from dynafs.files import FileName
-from dynafs.files.history.changes import SetLegalHold
-from dynafs.ports.progress import Doubt
-from dynafs.ring import file_hash
+from dynafs.local.ports.progress import Doubt
 from dynafs.sim.client import Target
-from dynafs.wire.messages.records import ReadRecord
-from dynafs.wire.messages.ring import AskStatus, ReadRing
 from tests.background.test_removal_conditions import KEY
 from tests.support.overtaking import change_replies, overtake
 from tests.support.versioned_world import BUCKET, name_of, run_with_bucket, with_bucket

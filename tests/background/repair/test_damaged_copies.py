@@ -5,9 +5,9 @@ import os
 
 import pytest
 
-from dynafs.files import FileName
-from dynafs.ports import Hint
-from dynafs.wire.segments import chunk_id_of
+from dynafs.core.files import FileName
+from dynafs.core.wire.segments import chunk_id_of
+from dynafs.local.ports import Hint
 from tests.background.garbage_collection.test_missing_references import SINGLE
 from tests.storage.test_disk_errors import failing
 from tests.support.file_requests import get, put
@@ -83,7 +83,7 @@ async def test_passing_read_error_does_not_drop_a_copy_that_the_owner_lacks(pair
     cluster.rows(owner).delete("chunks", CHUNK_ID)
     with monkeypatch.context() as patch:
         patch.setattr(os, "preadv", failing(errno.EIO))
-        patch.setattr("dynafs.storage.chunk_reader.REREAD_PAUSE_S", 0.0)
+        patch.setattr("dynafs.local.storage.chunk_reader.REREAD_PAUSE_S", 0.0)
         await hand_off(cluster, owner, other)
         await until(lambda: cluster.nodes[other].store.chunk_state(CHUNK_ID) != "present")
         await hand_off(cluster, owner, other)

@@ -8,11 +8,11 @@ from functools import partial
 
 import pytest
 
+from dynafs.core.ring.fragments import slot_of
+from dynafs.core.wire.erasure import encode
+from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import StoreError
-from dynafs.peers.link import ROUND_TRIPS_KEPT
-from dynafs.ring.fragments import slot_of
-from dynafs.wire.erasure import encode
-from dynafs.wire.segments import chunk_id_of
+from dynafs.local.peers.link import ROUND_TRIPS_KEPT
 from tests.support.coding import turn_code_on
 from tests.support.file_requests import get, put
 from tests.support.stored_files import flip

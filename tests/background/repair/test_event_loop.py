@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from dynafs.background.conversion import piece
-from dynafs.files.policy import MIB
-from dynafs.membership import stored_ring
-from dynafs.peers.serving import WAITING_BYTES_MAX
-from dynafs.wire.messages.chunks import ReadChunk
-from dynafs.wire.segments import chunk_id_of
+from dynafs.cluster.membership import stored_ring
+from dynafs.core.files.policy import MIB
+from dynafs.core.wire.messages.chunks import ReadChunk
+from dynafs.core.wire.segments import chunk_id_of
+from dynafs.local.peers.serving import WAITING_BYTES_MAX
 from tests.support.coding import convert, turn_code_on
 from tests.support.file_requests import put
 from tests.support.waiting import until

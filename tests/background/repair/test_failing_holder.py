@@ -5,8 +5,8 @@ import os
 from functools import partial
 
 from dynafs.client import DynafsClient
+from dynafs.core.ring.fragments import CODED_SIZE_BYTES_MIN, SLOTS, is_fragment
 from dynafs.errors import StoreFailed
-from dynafs.ring.fragments import CODED_SIZE_BYTES_MIN, SLOTS, is_fragment
 from tests.support.coding import convert, pieces, turn_code_on
 from tests.support.file_requests import get, put
 from tests.support.waiting import until, until_equal

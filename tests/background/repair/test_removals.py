@@ -7,11 +7,11 @@ import pytest
 from msgspec.structs import replace
 
 from dynafs.background.conversion import piece
-from dynafs.jobs import window
-from dynafs.ring.fragments import slot_of
-from dynafs.wire.erasure import encode
-from dynafs.wire.fragments import origin_of, pack_fragment, payload_of
-from dynafs.wire.segments import chunk_id_of
+from dynafs.cluster.jobs import window
+from dynafs.core.ring.fragments import slot_of
+from dynafs.core.wire.erasure import encode
+from dynafs.core.wire.fragments import origin_of, pack_fragment, payload_of
+from dynafs.core.wire.segments import chunk_id_of
 from tests.support.coding import convert, intercept_stats, pieces, turn_code_off, turn_code_on
 from tests.support.file_requests import get, put
 from tests.support.stored_files import flip

@@ -8,17 +8,17 @@ import msgspec
 import pytest
 
 from dynafs.admin.replicas.chunk_survey import read_fragment
-from dynafs.ring.change import Change
+from dynafs.core.ring.change import Change
+from dynafs.core.wire.fragments import FragmentOrigin, pack_fragment
+from dynafs.core.wire.messages.chunks import ReadChunk, StatChunks
+from dynafs.core.wire.messages.records import ReadRecord
+from dynafs.core.wire.messages.references import ConfirmReferences
+from dynafs.core.wire.records import record_digest
+from dynafs.core.wire.segments import chunk_id_of
+from dynafs.local.storage.index.merkle import digest_row
 from dynafs.sim.environment.caps import SMALL_STRIPES, capped
 from dynafs.sim.scenarios.coded_stage import set_code
 from dynafs.sim.scenarios.ring import change, settled
-from dynafs.storage.index.merkle import digest_row
-from dynafs.wire.fragments import FragmentOrigin, pack_fragment
-from dynafs.wire.messages.chunks import ReadChunk, StatChunks
-from dynafs.wire.messages.records import ReadRecord
-from dynafs.wire.messages.references import ConfirmReferences
-from dynafs.wire.records import record_digest
-from dynafs.wire.segments import chunk_id_of
 from tests.background.test_removal_conditions import ALONE, KEY, UPLOAD, run
 from tests.support.overtaking import change_replies
 from tests.support.versioned_world import name_of, run_with_bucket
@@ -128,7 +128,7 @@ def test_rebuild_corrects_the_digest_that_peers_are_shown():
 
 
 def test_range_is_not_rebuilt_from_a_miscomputed_fragment(monkeypatch):
-    monkeypatch.setattr("dynafs.coordinator.stripes.decoded.KEPT_BYTES_MAX", 0)
+    monkeypatch.setattr("dynafs.cluster.coordinator.stripes.decoded.KEPT_BYTES_MAX", 0)
 
     async def check(bucket):
         await with_code(bucket)

@@ -9,8 +9,8 @@ from functools import partial
 import pytest
 from aiohttp import ClientSession
 
+from dynafs.core.wire.messages.records import PullRecords
 from dynafs.errors import PeerRefused
-from dynafs.wire.messages.records import PullRecords
 from tests.support import patience
 from tests.support.file_requests import get, put
 from tests.support.lost_nodes import FILES, QUICK, replace_disks, request, run, wait_for

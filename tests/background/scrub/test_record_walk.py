@@ -5,11 +5,11 @@ import asyncio
 import msgspec
 import pytest
 
-from dynafs.causality import Stamp
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName, Record, Version, VersionKind
+from dynafs.core.wire.messages import references
+from dynafs.core.wire.records import encode_record
 from dynafs.errors import NameInvalid, RequestInvalid
-from dynafs.files import FileName, Record, Version, VersionKind
-from dynafs.wire.messages import references
-from dynafs.wire.records import encode_record
 from tests.background.garbage_collection.test_missing_references import BODY, SINGLE, lose_references, references_of
 from tests.support.file_requests import put
 from tests.support.rows_read import rows_read

@@ -5,7 +5,7 @@ import os
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.wire.segments import chunk_id_of
+from dynafs.core.wire.segments import chunk_id_of
 from tests.support.file_requests import put
 from tests.support.waiting import until
 

@@ -8,13 +8,13 @@ import pytest
 
 from dynafs.background.scrub.former_positions import former_entries
 from dynafs.background.scrub.job import Scrubber
+from dynafs.cluster.jobs.job import JobRegistry
+from dynafs.cluster.jobs.logbook import Logbook
+from dynafs.cluster.jobs.throttle import Throttle
+from dynafs.core.wire.segments import MAGIC, chunk_id_of
 from dynafs.errors import ChunkUnavailable, StoreFailed, StoreFull
-from dynafs.jobs.job import JobRegistry
-from dynafs.jobs.logbook import Logbook
-from dynafs.jobs.throttle import Throttle
-from dynafs.storage.watermarks import Watermarks
+from dynafs.local.storage.watermarks import Watermarks
 from dynafs.system import SystemClock
-from dynafs.wire.segments import MAGIC, chunk_id_of
 from tests.storage.test_failing_disk import failing_writes
 from tests.support.clocks import set_wall_clocks
 from tests.support.waiting import until
@@ -24,7 +24,7 @@ from tests.support.waiting import until
 def small_caps(monkeypatch):
     for cap in ("scrub.job.PAGE_CHUNKS", "repair.disk_order.PAGE_CHUNKS", "repair.disk_order.BATCH_ROWS"):
         monkeypatch.setattr(f"dynafs.background.{cap}", 4)
-    monkeypatch.setattr("dynafs.jobs.schedule.POSITION_INTERVAL_S", 0)
+    monkeypatch.setattr("dynafs.cluster.jobs.schedule.POSITION_INTERVAL_S", 0)
 
 
 class NoPeers:

@@ -9,8 +9,8 @@ from itertools import product
 import aiohttp
 import pytest
 
-from dynafs.admission.delay import on_delay
-from dynafs.contents.publish import Publisher
+from dynafs.cluster.admission.delay import on_delay
+from dynafs.objects.contents.publish import Publisher
 from tests.s3.conftest import refusal
 from tests.s3.encryption.conftest import (
     DEFAULT,

@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 from botocore.exceptions import ClientError
 
-from dynafs.files import BucketPolicy
+from dynafs.core.files import BucketPolicy
 from tests.s3.conftest import refusal
 from tests.s3.raw_requests import Raw, signed
 from tests.s3.test_forms import send

@@ -17,21 +17,21 @@ from dynafs.background.rejoin.return_review import ReturnReview, _Objection
 from dynafs.background.repair.rescue import RescueGuard
 from dynafs.background.repair.upload_lookup import UploadLookup
 from dynafs.background.resync.fill import Fill
-from dynafs.catalog.bucket_writes import BucketWrites
-from dynafs.contents.references import ReferenceNotifier
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.membership import RingRegister
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.rollback_watch import RollbackWatch
+from dynafs.cluster.replica import absence_gate
+from dynafs.core.files import FileName
+from dynafs.core.files.version import UNSTAMPED, Version, VersionKind
+from dynafs.core.ring import absence
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.messages.records import ReapRecords
+from dynafs.core.wire.records import record_digest
 from dynafs.errors import StoreFull
-from dynafs.files import FileName
-from dynafs.files.version import UNSTAMPED, Version, VersionKind
-from dynafs.jobs.job import Job
-from dynafs.membership import RingRegister
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.rollback_watch import RollbackWatch
-from dynafs.replica import absence_gate
-from dynafs.ring import absence
-from dynafs.ring.view import RingView
-from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages.records import ReapRecords
-from dynafs.wire.records import record_digest
+from dynafs.local.storage.index.stored import stored_record
+from dynafs.objects.catalog.bucket_writes import BucketWrites
+from dynafs.objects.contents.references import ReferenceNotifier
 from tests.sim.mutants.lock_plants import UNGUARDED_HEADS
 
 _find, _ask_all, _objection = UploadLookup.find, ManifestScan._ask_all, ReturnReview._objection

@@ -7,17 +7,17 @@ from msgspec.structs import replace
 
 from dynafs.background.expiry.bucket_pass import BucketPass
 from dynafs.background.expiry.pauses import Pauses
-from dynafs.catalog.rule_dates import RuleDates
-from dynafs.coordinator.commit import Committer
-from dynafs.coordinator.decision import Decider
-from dynafs.coordinator.goal import Goal
-from dynafs.files import FileName, Version
-from dynafs.files.dated_rules import DatedRules, Lasts
-from dynafs.files.lifecycle import Lifecycle
-from dynafs.files.write_condition import WriteCondition
-from dynafs.multipart.upload_sessions import UploadSessions
-from dynafs.quorum import QuorumPolicy
-from dynafs.ring.view import RingView
+from dynafs.cluster.coordinator.commit import Committer
+from dynafs.cluster.coordinator.decision import Decider
+from dynafs.cluster.coordinator.goal import Goal
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.dated_rules import DatedRules, Lasts
+from dynafs.core.files.lifecycle import Lifecycle
+from dynafs.core.files.write_condition import WriteCondition
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.core.ring.view import RingView
+from dynafs.objects.catalog.rule_dates import RuleDates
+from dynafs.objects.multipart.upload_sessions import UploadSessions
 
 _failure = WriteCondition.failure
 

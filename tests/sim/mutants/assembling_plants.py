@@ -4,17 +4,17 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
-from dynafs.causality import Context
-from dynafs.contents.lease import Lease
-from dynafs.contents.publish import WriteTarget
-from dynafs.contents.references import ReferenceNotifier
-from dynafs.coordinator.forwarding import Receipt
-from dynafs.files import FileName, Version
-from dynafs.gateway.planner import Planner
-from dynafs.multipart.arbiter import Arbiter
-from dynafs.multipart.upload_records import StoredUpload, UploadRecords, UploadSession
-from dynafs.multipart.upload_sessions import UploadSessions
-from dynafs.quorum import QuorumPolicy, WriteFold
+from dynafs.cluster.coordinator.forwarding import Receipt
+from dynafs.core.causality import Context
+from dynafs.core.files import FileName, Version
+from dynafs.core.quorum import QuorumPolicy, WriteFold
+from dynafs.objects.contents.lease import Lease
+from dynafs.objects.contents.publish import WriteTarget
+from dynafs.objects.contents.references import ReferenceNotifier
+from dynafs.objects.gateway.planner import Planner
+from dynafs.objects.multipart.arbiter import Arbiter
+from dynafs.objects.multipart.upload_records import StoredUpload, UploadRecords, UploadSession
+from dynafs.objects.multipart.upload_sessions import UploadSessions
 
 
 def _write_again(self: UploadSessions, upload_id: str, target: WriteTarget) -> WriteTarget:

@@ -5,11 +5,11 @@ from collections.abc import Callable
 from typing import Any
 
 from dynafs.background.expiry.bucket_pass import BucketPass
-from dynafs.coordinator.batch_delete import BatchDeleter
+from dynafs.cluster.coordinator.batch_delete import BatchDeleter
+from dynafs.cluster.replica.batches import BatchService
+from dynafs.cluster.replica.records import RecordService
+from dynafs.core.wire.messages.records import ReadRecord
 from dynafs.errors import Promised
-from dynafs.replica.batches import BatchService
-from dynafs.replica.records import RecordService
-from dynafs.wire.messages.records import ReadRecord
 
 
 async def _trust_own_records(self: BatchDeleter, *_: object) -> set[int]:

@@ -4,13 +4,13 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
-from dynafs.coordinator.blind_write import BlindWriter
-from dynafs.coordinator.goal import Goal
+from dynafs.cluster.coordinator.blind_write import BlindWriter
+from dynafs.cluster.coordinator.goal import Goal
+from dynafs.cluster.replica.records import RecordService
+from dynafs.cluster.replica.stamps import StampSource
+from dynafs.core.files import Version
+from dynafs.core.quorum import QuorumPolicy, WriteFold
 from dynafs.errors import NewerStored, PeerTimeout, PeerUnreachable, Promised
-from dynafs.files import Version
-from dynafs.quorum import QuorumPolicy, WriteFold
-from dynafs.replica.records import RecordService
-from dynafs.replica.stamps import StampSource
 
 
 def _ack_older(self: RecordService, key: bytes, held_data: bytes, refusal: NewerStored) -> "asyncio.Future[None]":

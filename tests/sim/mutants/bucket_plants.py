@@ -3,12 +3,12 @@
 from collections.abc import Callable
 from typing import Any
 
-from dynafs.catalog.bucket_deletion import BucketDeleter
-from dynafs.catalog.bucket_writes import BucketWrites
-from dynafs.catalog.buckets import Buckets
+from dynafs.core.files import BucketPolicy
+from dynafs.core.quorum import ANY_COPY
 from dynafs.errors import ReadQuorumLost
-from dynafs.files import BucketPolicy
-from dynafs.quorum import ANY_COPY
+from dynafs.objects.catalog.bucket_deletion import BucketDeleter
+from dynafs.objects.catalog.bucket_writes import BucketWrites
+from dynafs.objects.catalog.buckets import Buckets
 
 _read = Buckets._read
 

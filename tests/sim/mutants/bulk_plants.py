@@ -7,8 +7,8 @@ from dynafs.background.hinted_handoff.job import Handoff
 from dynafs.background.resync import bulk_copy
 from dynafs.background.resync.record_stream import RecordStream
 from dynafs.background.resync.tree_pull import TreePull
-from dynafs.storage import record_table
-from dynafs.storage.record_table import RecordTable
+from dynafs.local.storage import record_table
+from dynafs.local.storage.record_table import RecordTable
 
 _by_keys, _look_up = bulk_copy._by_keys, RecordStream._look_up
 _pull_records = TreePull._pull_records

@@ -1,18 +1,18 @@
 """Bugs after a wrong clock was corrected, and while all clocks are wrong."""
 
-from dynafs.causality import Stamp
-from dynafs.causality.clock import EARLIEST_MS
-from dynafs.causality.stamp import hybrid_time
-from dynafs.coordinator.decision import Decider
+from dynafs.cluster.coordinator.decision import Decider
+from dynafs.cluster.membership import clock_jumps
+from dynafs.cluster.membership.clock_jumps import ClockJumps
+from dynafs.cluster.membership.last_run import LastRun
+from dynafs.cluster.membership.peer_clocks import PeerClocks
+from dynafs.cluster.replica.promises import PromiseBook
+from dynafs.cluster.replica.stamps import StampSource
+from dynafs.core.causality import Stamp
+from dynafs.core.causality.clock import EARLIEST_MS
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.core.files.history.rule import Rule
+from dynafs.core.files.history.times import AgreedTime
 from dynafs.errors import ClockSkewed
-from dynafs.files.history.rule import Rule
-from dynafs.files.history.times import AgreedTime
-from dynafs.membership import clock_jumps
-from dynafs.membership.clock_jumps import ClockJumps
-from dynafs.membership.last_run import LastRun
-from dynafs.membership.peer_clocks import PeerClocks
-from dynafs.replica.promises import PromiseBook
-from dynafs.replica.stamps import StampSource
 from dynafs.services import ground
 from tests.sim.mutants.lock_plants import UNGUARDED_HEADS
 

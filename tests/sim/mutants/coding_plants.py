@@ -13,23 +13,23 @@ from dynafs.background.garbage_collection.candidates import Candidates
 from dynafs.background.hinted_handoff.job import Handoff
 from dynafs.background.resync.fill import Fill
 from dynafs.background.resync.fragment_refill import FragmentRefill
-from dynafs.contents.references import ReferenceNotifier
-from dynafs.coordinator.chunk_search import ChunkSearch
-from dynafs.coordinator.stripes import read
-from dynafs.coordinator.stripes.presence import ask_holders, ask_places
-from dynafs.coordinator.stripes.write import StripeWriter
+from dynafs.cluster.coordinator.chunk_search import ChunkSearch
+from dynafs.cluster.coordinator.stripes import read
+from dynafs.cluster.coordinator.stripes.presence import ask_holders, ask_places
+from dynafs.cluster.coordinator.stripes.write import StripeWriter
+from dynafs.cluster.replica.chunks import ChunkService
+from dynafs.core.ring import plan
+from dynafs.core.ring.change import changed
+from dynafs.core.ring.fragments import Place, is_fragment
+from dynafs.core.ring.holders import zone_count
+from dynafs.core.ring.transition import RingState
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire import erasure
+from dynafs.core.wire.fragments import origin_of
+from dynafs.core.wire.messages.chunks import StatChunks
 from dynafs.errors import ChangeRefused, ChunkUnavailable, PeerError, WriteQuorumLost
-from dynafs.replica.chunks import ChunkService
-from dynafs.ring import plan
-from dynafs.ring.change import changed
-from dynafs.ring.fragments import Place, is_fragment
-from dynafs.ring.holders import zone_count
-from dynafs.ring.transition import RingState
-from dynafs.ring.view import RingView
+from dynafs.objects.contents.references import ReferenceNotifier
 from dynafs.sim import operators
-from dynafs.wire import erasure
-from dynafs.wire.fragments import origin_of
-from dynafs.wire.messages.chunks import StatChunks
 
 _send, _verdict, _put, _place_holders = StripeWriter._send, StripeWriter._verdict, ChunkService.put, plan.place_holders
 _establish, _hand_over = PieceConverter._establish, PieceConverter._hand_over

@@ -7,11 +7,11 @@ from dynafs.background.garbage_collection.orphans import OrphanCount
 from dynafs.background.garbage_collection.recorded_deletes import RecordedDeletes
 from dynafs.background.garbage_collection.reference_checks import ReferenceChecks
 from dynafs.background.garbage_collection.reference_sweep import ReferenceSweep
-from dynafs.contents.missed_releases import MissedReleases
-from dynafs.contents.references import ReferenceNotifier
-from dynafs.membership.loss_acceptance import LossAcceptance
-from dynafs.storage import chunk_batch, recovery
-from dynafs.storage.records.ended_uploads import EndedUploadTable
+from dynafs.cluster.membership.loss_acceptance import LossAcceptance
+from dynafs.local.storage import chunk_batch, recovery
+from dynafs.local.storage.records.ended_uploads import EndedUploadTable
+from dynafs.objects.contents.missed_releases import MissedReleases
+from dynafs.objects.contents.references import ReferenceNotifier
 
 _remove_unused, _is_due = GarbageCollector._remove_unused, ReferenceSweep.is_due
 

@@ -1,9 +1,9 @@
 """Bugs in compression and in the rewriting of segments, see `compaction.job`."""
 
-from dynafs.ports import LiveChunks
-from dynafs.storage.chunk_batch import ChunkBatch
-from dynafs.storage.progress import DiskProgress
-from dynafs.storage.segment_table import SegmentTable
+from dynafs.local.ports import LiveChunks
+from dynafs.local.storage.chunk_batch import ChunkBatch
+from dynafs.local.storage.progress import DiskProgress
+from dynafs.local.storage.segment_table import SegmentTable
 
 _live_chunks = SegmentTable.live_chunks
 _changed_places = ChunkBatch.changed_places

@@ -4,11 +4,11 @@ from dataclasses import astuple, replace
 
 from dynafs.background.rebalance.rebalancer import Rebalancer
 from dynafs.background.resync.tree_pull import TreePull
-from dynafs.catalog.buckets import Buckets
-from dynafs.coordinator.only_owner import OwnWrite
-from dynafs.membership import RingRegister
-from dynafs.quorum import QuorumPolicy, majority_of
-from dynafs.ring.view import RingView
+from dynafs.cluster.coordinator.only_owner import OwnWrite
+from dynafs.cluster.membership import RingRegister
+from dynafs.core.quorum import QuorumPolicy, majority_of
+from dynafs.core.ring.view import RingView
+from dynafs.objects.catalog.buckets import Buckets
 
 _quorum, _quorums, _take_record = Buckets.quorum, Rebalancer._quorums, TreePull._take_record
 _view, _own_write = RingView.__init__, OwnWrite.__init__

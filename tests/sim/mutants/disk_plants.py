@@ -2,11 +2,11 @@
 
 from dynafs.background.hinted_handoff.job import Handoff
 from dynafs.background.rebalance import partition_pull
-from dynafs.coordinator.history.head_goal import HeadGoal
-from dynafs.replica.references import ReferenceService
-from dynafs.storage.duplicates import DuplicateChecks
-from dynafs.storage.record_table import RecordTable
-from dynafs.wire.messages.references import ConfirmReferences
+from dynafs.cluster.coordinator.history.head_goal import HeadGoal
+from dynafs.cluster.replica.references import ReferenceService
+from dynafs.core.wire.messages.references import ConfirmReferences
+from dynafs.local.storage.duplicates import DuplicateChecks
+from dynafs.local.storage.record_table import RecordTable
 
 
 def _trust_the_stored_copy(self, write, place):

@@ -1,17 +1,17 @@
-"""Bugs in bucket events: each breaks one rule of `dynafs.events`."""
+"""Bugs in bucket events: each breaks one rule of `dynafs.objects.events`."""
 
 from collections.abc import Callable
 from typing import Any
 
-from dynafs.causality.stamp import hybrid_time
-from dynafs.contents.outcomes import Outcomes
-from dynafs.events import announcer
-from dynafs.events.announcer import Announcement
-from dynafs.events.backlog import BacklogKeeper
-from dynafs.events.intents import IntentJudge
-from dynafs.events.outbox import EventOutbox
-from dynafs.events.pages import Pages, page_version
-from dynafs.gateway import deletion
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.objects.contents.outcomes import Outcomes
+from dynafs.objects.events import announcer
+from dynafs.objects.events.announcer import Announcement
+from dynafs.objects.events.backlog import BacklogKeeper
+from dynafs.objects.events.intents import IntentJudge
+from dynafs.objects.events.outbox import EventOutbox
+from dynafs.objects.events.pages import Pages, page_version
+from dynafs.objects.gateway import deletion
 
 
 async def _do_not_wait(stored) -> None:

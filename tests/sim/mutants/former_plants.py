@@ -5,8 +5,8 @@ from dynafs.background.hinted_handoff.job import Handoff
 from dynafs.background.rejoin import former_records
 from dynafs.background.rejoin.former_records import FormerRecords
 from dynafs.background.repair.rescue import RescueGuard
-from dynafs.files import Record
-from dynafs.files.history.upkeep import may_be_deleted
+from dynafs.core.files import Record
+from dynafs.core.files.history.upkeep import may_be_deleted
 
 _check = FormerRecords.check
 

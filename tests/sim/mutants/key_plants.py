@@ -1,8 +1,8 @@
 """Planted bugs that bring a revoked access key back."""
 
 from dynafs.background.garbage_collection import tombstones
-from dynafs.catalog.access_keys import AccessKeys
-from dynafs.replica import remade_keys
+from dynafs.cluster.replica import remade_keys
+from dynafs.objects.catalog.access_keys import AccessKeys
 
 
 def _never_again(first, later):

@@ -1,7 +1,7 @@
 """Bugs in asking each node only about its share."""
 
 from dynafs.background.rejoin.stray_survey import StraySurvey
-from dynafs.catalog.listing import _Round
+from dynafs.objects.catalog.listing import _Round
 
 
 def _horizon_of_full_pages(self: _Round) -> bytes | None:

@@ -1,9 +1,9 @@
 """Bugs in shared syncs and in prefetching."""
 
-from dynafs.coordinator.chunk_reads import HedgedChunkRead
-from dynafs.coordinator.prefetch import Prefetcher
-from dynafs.storage.commit_lane import CommitLane
-from dynafs.timing.latency import PeakLatency
+from dynafs.cluster.coordinator.chunk_reads import HedgedChunkRead
+from dynafs.cluster.coordinator.prefetch import Prefetcher
+from dynafs.cluster.timing.latency import PeakLatency
+from dynafs.local.storage.commit_lane import CommitLane
 
 _join_batch = CommitLane.join_batch
 

@@ -1,10 +1,10 @@
 """Bugs in the rule for requests whose client has gone."""
 
-from dynafs.coordinator import decision, late_writes
-from dynafs.coordinator.goal import Goal
-from dynafs.coordinator.late_writes import LateWrites
+from dynafs.cluster.coordinator import decision, late_writes
+from dynafs.cluster.coordinator.goal import Goal
+from dynafs.cluster.coordinator.late_writes import LateWrites
+from dynafs.cluster.membership.clock_lag import ClockLag
 from dynafs.errors import Overtaken
-from dynafs.membership.clock_lag import ClockLag
 
 _check = LateWrites.check
 

@@ -2,19 +2,19 @@
 
 from contextlib import nullcontext
 
-from dynafs.contents.inline_window import InlineWindow
-from dynafs.coordinator.chunks import ReplicatedChunks
-from dynafs.coordinator.stragglers import Stragglers
-from dynafs.peers.caller import CallerConnection
-from dynafs.peers.connection import FramedConnection
-from dynafs.peers.link import Bundle
-from dynafs.peers.pending import PendingCalls
-from dynafs.peers.send_window import SendWindow
-from dynafs.peers.waking import Waking
-from dynafs.peers.width import Width
-from dynafs.timing.disk_deadline import DiskDeadline
-from dynafs.wire.frames import FrameKind
-from dynafs.wire.messages.records import StoreRecord, StoreWrites
+from dynafs.cluster.coordinator.chunks import ReplicatedChunks
+from dynafs.cluster.coordinator.stragglers import Stragglers
+from dynafs.cluster.timing.disk_deadline import DiskDeadline
+from dynafs.core.wire.frames import FrameKind
+from dynafs.core.wire.messages.records import StoreRecord, StoreWrites
+from dynafs.local.peers.caller import CallerConnection
+from dynafs.local.peers.connection import FramedConnection
+from dynafs.local.peers.link import Bundle
+from dynafs.local.peers.pending import PendingCalls
+from dynafs.local.peers.send_window import SendWindow
+from dynafs.local.peers.waking import Waking
+from dynafs.local.peers.width import Width
+from dynafs.objects.contents.inline_window import InlineWindow
 
 _send, _on_frame, _add_sample = FramedConnection.send, CallerConnection.on_frame, SendWindow.add_sample
 _on_ended, _adapt = DiskDeadline._on_ended, Width.adapt

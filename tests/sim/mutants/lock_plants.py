@@ -1,9 +1,9 @@
 """Planted bugs that let a lock depend on the record of its bucket."""
 
-from dynafs.coordinator import decision
-from dynafs.files import Record, Version
-from dynafs.membership import DiskHistory
-from dynafs.replica import forked_heads, remade_buckets
+from dynafs.cluster.coordinator import decision
+from dynafs.cluster.membership import DiskHistory
+from dynafs.cluster.replica import forked_heads, remade_buckets
+from dynafs.core.files import Record, Version
 
 
 def _yield_to_any_write(self, other):

@@ -8,13 +8,13 @@ from dynafs.background.rebalance.promise_settlement import PromiseSettlement
 from dynafs.background.rejoin import return_review
 from dynafs.background.rejoin.return_review import ReturnReview
 from dynafs.background.rejoin.zombies import ZombieSweep
-from dynafs.coordinator.goal import Goal, keep
-from dynafs.files import FileName
-from dynafs.membership import RingConsensus, RingRegister, forks
-from dynafs.membership.kept_keys import KeptKeys
-from dynafs.replica import forked_heads, record_merge
-from dynafs.ring import merge
-from dynafs.ring.descent import Relation
+from dynafs.cluster.coordinator.goal import Goal, keep
+from dynafs.cluster.membership import RingConsensus, RingRegister, forks
+from dynafs.cluster.membership.kept_keys import KeptKeys
+from dynafs.cluster.replica import forked_heads, record_merge
+from dynafs.core.files import FileName
+from dynafs.core.ring import merge
+from dynafs.core.ring.descent import Relation
 
 _withdraw, _absent_s = ReturnReview._withdraw, AbsenceKeeper._absent_s
 

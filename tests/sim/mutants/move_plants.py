@@ -1,9 +1,9 @@
 """Bugs in the delete at the end of a move."""
 
-from dynafs.causality.stamp import hybrid_time
-from dynafs.contents import moves
-from dynafs.contents.outcomes import MoveSource
-from dynafs.coordinator.backdated_delete import BackdatedDeleter
+from dynafs.cluster.coordinator.backdated_delete import BackdatedDeleter
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.objects.contents import moves
+from dynafs.objects.contents.outcomes import MoveSource
 
 _delete_copied = moves._delete_copied
 

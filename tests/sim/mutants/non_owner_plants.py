@@ -2,16 +2,16 @@
 
 from contextlib import nullcontext
 
-from dynafs.coordinator import forwarding, non_owner, quorum_write, rounds, summary
-from dynafs.coordinator.commit import Committer
-from dynafs.coordinator.commit_gate import CommitGate
-from dynafs.coordinator.history.head_goal import HeadGoal
-from dynafs.coordinator.non_owner import NonOwnerWriter
-from dynafs.coordinator.owner_probe import OwnerProbe
-from dynafs.quorum import QuorumPolicy
-from dynafs.replica.actors import ActorNames
-from dynafs.replica.stamps import StampSource
-from dynafs.wire.messages.records import ReadSummary
+from dynafs.cluster.coordinator import forwarding, non_owner, quorum_write, rounds, summary
+from dynafs.cluster.coordinator.commit import Committer
+from dynafs.cluster.coordinator.commit_gate import CommitGate
+from dynafs.cluster.coordinator.history.head_goal import HeadGoal
+from dynafs.cluster.coordinator.non_owner import NonOwnerWriter
+from dynafs.cluster.coordinator.owner_probe import OwnerProbe
+from dynafs.cluster.replica.actors import ActorNames
+from dynafs.cluster.replica.stamps import StampSource
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.core.wire.messages.records import ReadSummary
 
 _init = NonOwnerWriter.__init__
 _send = forwarding.CommitForwarder._send

@@ -1,15 +1,15 @@
 """Bugs that make a request wait for one failing node, or go on without one that it needs."""
 
-from dynafs.catalog import row_pages
-from dynafs.catalog.page_round import Replies
-from dynafs.catalog.usage import UsageReader
-from dynafs.contents import references
-from dynafs.coordinator.records import ReplicatedRecords
-from dynafs.coordinator.stripes.presence import Presence
-from dynafs.coordinator.stripes.read import _Fetch
-from dynafs.coordinator.stripes.write import StripeWriter
-from dynafs.membership.poll import poll
-from dynafs.multipart import stored_parts
+from dynafs.cluster.coordinator.records import ReplicatedRecords
+from dynafs.cluster.coordinator.stripes.presence import Presence
+from dynafs.cluster.coordinator.stripes.read import _Fetch
+from dynafs.cluster.coordinator.stripes.write import StripeWriter
+from dynafs.cluster.membership.poll import poll
+from dynafs.objects.catalog import row_pages
+from dynafs.objects.catalog.page_round import Replies
+from dynafs.objects.catalog.usage import UsageReader
+from dynafs.objects.contents import references
+from dynafs.objects.multipart import stored_parts
 
 #: A cost at which doing without a node never pays.
 PROHIBITIVE_S = 60.0

@@ -13,37 +13,37 @@ from dynafs.background.garbage_collection.reference_checks import ReferenceCheck
 from dynafs.background.garbage_collection.tombstones import TombstoneReaper
 from dynafs.background.hinted_handoff.job import Handoff
 from dynafs.background.repair.upload_lookup import Upload, UploadLookup
-from dynafs.catalog.listing import _Agreement
-from dynafs.causality import Context, Stamp
-from dynafs.causality.version_set import join
-from dynafs.coordinator.chunk_reads import ChunkBytes, HedgedChunkRead
-from dynafs.coordinator.commit import Committer
-from dynafs.coordinator.commit_service import CommitService
-from dynafs.coordinator.quorum_write import QuorumWriter
-from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.cluster.coordinator.chunk_reads import ChunkBytes, HedgedChunkRead
+from dynafs.cluster.coordinator.commit import Committer
+from dynafs.cluster.coordinator.commit_service import CommitService
+from dynafs.cluster.coordinator.quorum_write import QuorumWriter
+from dynafs.cluster.coordinator.records import ReplicatedRecords
+from dynafs.cluster.jobs.tasks import note_failure
+from dynafs.cluster.membership import RingRegister
+from dynafs.cluster.replica.fence import Fence
+from dynafs.cluster.replica.stamps import StampSource
+from dynafs.cluster.timing.hedging import Hedges
+from dynafs.core.causality import Context, Stamp
+from dynafs.core.causality.version_set import join
+from dynafs.core.files import Record, Version
+from dynafs.core.quorum import QuorumPolicy, WriteFold
+from dynafs.core.quorum.read import RepairPlan
+from dynafs.core.ring.paxos import Acceptor, Proposal
+from dynafs.core.ring.view import RingView
+from dynafs.core.wire.context_token import MAC_SIZE_BYTES, ContextTokens
+from dynafs.core.wire.messages.chunks import ReadChunk
+from dynafs.core.wire.messages.records import CommitVersion, StoreRecord
 from dynafs.errors import DynafsError
-from dynafs.files import Record, Version
-from dynafs.jobs.tasks import note_failure
-from dynafs.membership import RingRegister
-from dynafs.ports import Answer, Hint, Reference
-from dynafs.quorum import QuorumPolicy, WriteFold
-from dynafs.quorum.read import RepairPlan
-from dynafs.replica.fence import Fence
-from dynafs.replica.stamps import StampSource
-from dynafs.ring.paxos import Acceptor, Proposal
-from dynafs.ring.view import RingView
-from dynafs.storage.chunk_batch import ChunkBatch
-from dynafs.storage.chunk_reader import ChunkReader
-from dynafs.storage.chunk_table import ChunkTable
-from dynafs.storage.chunk_writes import ChunkWrite, MoveChunks
-from dynafs.storage.disk import ChunkPlace
-from dynafs.storage.index.merkle import TreeWrites
-from dynafs.storage.records.lane import RecordLane
-from dynafs.storage.segment_writer import SegmentWriter
-from dynafs.timing.hedging import Hedges
-from dynafs.wire.context_token import MAC_SIZE_BYTES, ContextTokens
-from dynafs.wire.messages.chunks import ReadChunk
-from dynafs.wire.messages.records import CommitVersion, StoreRecord
+from dynafs.local.ports import Answer, Hint, Reference
+from dynafs.local.storage.chunk_batch import ChunkBatch
+from dynafs.local.storage.chunk_reader import ChunkReader
+from dynafs.local.storage.chunk_table import ChunkTable
+from dynafs.local.storage.chunk_writes import ChunkWrite, MoveChunks
+from dynafs.local.storage.disk import ChunkPlace
+from dynafs.local.storage.index.merkle import TreeWrites
+from dynafs.local.storage.records.lane import RecordLane
+from dynafs.local.storage.segment_writer import SegmentWriter
+from dynafs.objects.catalog.listing import _Agreement
 from tests.sim.mutants.absence_plants import ABSENCE_PLANTS
 from tests.sim.mutants.aging_plants import AGING_PLANTS
 from tests.sim.mutants.assembling_plants import ASSEMBLING_PLANTS

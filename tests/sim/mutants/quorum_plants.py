@@ -4,12 +4,12 @@ from contextlib import suppress
 
 from dynafs.admin.status import ring_problems
 from dynafs.background.rebalance.policy_survey import QuorumsInUse
-from dynafs.catalog import buckets
-from dynafs.catalog.bucket_quorums import BucketQuorums
-from dynafs.coordinator import available_write, blind_write, decision, lesser_quorums
-from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.cluster.coordinator import available_write, blind_write, decision, lesser_quorums
+from dynafs.cluster.coordinator.records import ReplicatedRecords
+from dynafs.core.quorum import QuorumPolicy, majority_of
 from dynafs.errors import NotSafe
-from dynafs.quorum import QuorumPolicy, majority_of
+from dynafs.objects.catalog import buckets
+from dynafs.objects.catalog.bucket_quorums import BucketQuorums
 
 
 def _ask_r_owners(self):

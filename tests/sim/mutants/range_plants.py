@@ -1,7 +1,7 @@
 """Bugs in the checksums of chunks, and in reading ranges of them."""
 
-from dynafs.storage import chunk_batch, segment_table
-from dynafs.storage.chunk_checksums import BlockSums
+from dynafs.local.storage import chunk_batch, segment_table
+from dynafs.local.storage.chunk_checksums import BlockSums
 
 
 def _trust_known_chunks(self, start, stop, read):

@@ -7,10 +7,10 @@ from dynafs.background.hinted_handoff.job import Handoff
 from dynafs.background.reclaim.confirmation import Confirmation
 from dynafs.background.reclaim.outsiders import Outsiders
 from dynafs.background.reclaim.watch import BacklogWatch
-from dynafs.contents.assembly import Assembly
-from dynafs.contents.download import Download
-from dynafs.contents.pins import Pins
-from dynafs.storage.chunk_batch import ChunkBatch
+from dynafs.local.storage.chunk_batch import ChunkBatch
+from dynafs.objects.contents.assembly import Assembly
+from dynafs.objects.contents.download import Download
+from dynafs.objects.contents.pins import Pins
 
 _begin, _pause, _drop = Download.begin, Confirmation._pause, ChunkBatch._drop
 

@@ -4,8 +4,8 @@ from dynafs.background.conversion.piece import PieceConverter
 from dynafs.background.hinted_handoff import job as handoff
 from dynafs.background.hinted_handoff.job import Handoff
 from dynafs.background.repair.verification import verified_hash
-from dynafs.replica.chunks import ChunkService
-from dynafs.ring.fragments import is_fragment
+from dynafs.cluster.replica.chunks import ChunkService
+from dynafs.core.ring.fragments import is_fragment
 
 _bad_among = PieceConverter._bad_among
 

@@ -3,10 +3,10 @@
 import asyncio
 
 from dynafs.admin.survey.node_status import StatusSurvey
-from dynafs.coordinator.blind_write import BlindWriter
-from dynafs.coordinator.commit_service import CommitService
-from dynafs.coordinator.decision import Decider
-from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.cluster.coordinator.blind_write import BlindWriter
+from dynafs.cluster.coordinator.commit_service import CommitService
+from dynafs.cluster.coordinator.decision import Decider
+from dynafs.cluster.coordinator.records import ReplicatedRecords
 from dynafs.sim.environment.peers import SimPeers
 
 _read_by = ReplicatedRecords._read_by

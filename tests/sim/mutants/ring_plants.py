@@ -8,17 +8,17 @@ from dynafs.background.rebalance.promise_settlement import PromiseSettlement
 from dynafs.background.rebalance.rebalancer import Rebalancer
 from dynafs.background.rejoin.former_records import FormerRecords
 from dynafs.background.resync.tree_pull import TreePull
-from dynafs.causality import Stamp
-from dynafs.coordinator.decision import Decider
-from dynafs.coordinator.goal import Goal
-from dynafs.files import Record
-from dynafs.membership import RingConsensus, RingRegister
-from dynafs.membership.founding import Founding
-from dynafs.replica.fence import Fence
-from dynafs.ring.paxos import Proposal
-from dynafs.ring.placement import _Layout
-from dynafs.ring.transition import RingState
-from dynafs.ring.view import RingView
+from dynafs.cluster.coordinator.decision import Decider
+from dynafs.cluster.coordinator.goal import Goal
+from dynafs.cluster.membership import RingConsensus, RingRegister
+from dynafs.cluster.membership.founding import Founding
+from dynafs.cluster.replica.fence import Fence
+from dynafs.core.causality import Stamp
+from dynafs.core.files import Record
+from dynafs.core.ring.paxos import Proposal
+from dynafs.core.ring.placement import _Layout
+from dynafs.core.ring.transition import RingState
+from dynafs.core.ring.view import RingView
 
 
 def _read_early(self: RingView, hash_bytes: bytes) -> tuple[str, ...]:

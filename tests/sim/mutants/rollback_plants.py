@@ -1,11 +1,11 @@
 """Bugs in the handling of disks that went back in time, see `membership.rollback_watch`."""
 
 from dynafs.background.rejoin.zombies import ZombieSweep
-from dynafs.jobs.job import Job
-from dynafs.membership import DiskHistory
-from dynafs.membership.peer_positions import PeerPositions
-from dynafs.membership.rollback_watch import RollbackWatch
-from dynafs.storage.progress import DiskProgress
+from dynafs.cluster.jobs.job import Job
+from dynafs.cluster.membership import DiskHistory
+from dynafs.cluster.membership.peer_positions import PeerPositions
+from dynafs.cluster.membership.rollback_watch import RollbackWatch
+from dynafs.local.storage.progress import DiskProgress
 
 _survey = ZombieSweep._survey
 _announce, _note = RollbackWatch._announce, PeerPositions.note

@@ -1,10 +1,10 @@
 """Bugs in requests that save a round trip, or go on without the slowest node."""
 
-from dynafs.catalog.page_round import Replies
-from dynafs.contents.references import ReferenceNotifier
-from dynafs.coordinator.quick_delete import QuickDeleter
-from dynafs.quorum import Verdict, WriteFold
-from dynafs.replica.records import RecordService
+from dynafs.cluster.coordinator.quick_delete import QuickDeleter
+from dynafs.cluster.replica.records import RecordService
+from dynafs.core.quorum import Verdict, WriteFold
+from dynafs.objects.catalog.page_round import Replies
+from dynafs.objects.contents.references import ReferenceNotifier
 
 _confirm = ReferenceNotifier._confirm
 

@@ -10,7 +10,7 @@ from dynafs.background.garbage_collection.scan_schedule import ScanSchedule
 from dynafs.background.garbage_collection.shared_pass import SharedPass
 from dynafs.background.garbage_collection.use_reader import UseReader
 from dynafs.errors import DynafsError
-from dynafs.ports import Answer
+from dynafs.local.ports import Answer
 
 _serve, _read, _uses_after = SharedPass._serve, SharedPass._read, UseReader.uses_after
 _all_uses, _shared_uses = ManifestScan._all_uses, ManifestScan._shared_uses

@@ -2,8 +2,8 @@
 
 from dynafs.background.garbage_collection.tombstones import TombstoneReaper
 from dynafs.background.scrub.job import Scrubber
-from dynafs.files.lifecycle import LifecycleRule
-from dynafs.jobs.logbook import Entry, Logbook
+from dynafs.cluster.jobs.logbook import Entry, Logbook
+from dynafs.core.files.lifecycle import LifecycleRule
 
 
 def _new_entry(self, name):

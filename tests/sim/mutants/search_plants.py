@@ -4,7 +4,7 @@ import msgspec
 
 from dynafs.background.rejoin import unconfirmed_records
 from dynafs.background.rejoin.unconfirmed_records import UnconfirmedRecords
-from dynafs.replica.trees import TreeService
+from dynafs.cluster.replica.trees import TreeService
 
 _plan, _keys_in, _owners = UnconfirmedRecords._plan, UnconfirmedRecords._keys_in, UnconfirmedRecords._owners
 _read = TreeService.read

@@ -1,9 +1,9 @@
 """Bugs in what nodes conclude when several have lost their disks, see `membership.lost_writes`."""
 
 from dynafs.background.resync.refill import Refill
-from dynafs.membership.disk_history import Loss
-from dynafs.membership.lost_writes import LostWrites
-from dynafs.replica.manifests import ManifestService
+from dynafs.cluster.membership.disk_history import Loss
+from dynafs.cluster.membership.lost_writes import LostWrites
+from dynafs.cluster.replica.manifests import ManifestService
 
 _may_have_lost_writes = LostWrites._may_have_lost_writes
 

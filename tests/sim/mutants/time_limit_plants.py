@@ -5,7 +5,7 @@ from typing import Any
 
 from dynafs.background.resync.refill import Refill
 from dynafs.config.time_limits import TimeLimits
-from dynafs.peers.announced_limits import AnnouncedLimits
+from dynafs.local.peers.announced_limits import AnnouncedLimits
 
 _set_peers = TimeLimits.set_peers
 

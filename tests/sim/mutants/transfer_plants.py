@@ -8,13 +8,13 @@ from dynafs.background.repair import transfer
 from dynafs.background.resync import tree_pull
 from dynafs.background.resync.fetch_queue import FetchQueue
 from dynafs.background.resync.fill import Fill
-from dynafs.coordinator import quorum_write
+from dynafs.cluster.coordinator import quorum_write
+from dynafs.cluster.jobs.cluster_throttle import ClusterThrottle
+from dynafs.cluster.jobs.throttle import Throttle, _Kind
+from dynafs.cluster.jobs.window import Window
+from dynafs.cluster.replica.fence import Fence
+from dynafs.core.ring import LEAF_COUNT
 from dynafs.errors import Promised
-from dynafs.jobs.cluster_throttle import ClusterThrottle
-from dynafs.jobs.throttle import Throttle, _Kind
-from dynafs.jobs.window import Window
-from dynafs.replica.fence import Fence
-from dynafs.ring import LEAF_COUNT
 
 _run, _take_turns, _find = Window.run, tree_pull._take_turns, Descent.find
 _pull_in_order, _fill_all = tree_pull.TreePull._pull_in_order, Fill._fill_all

@@ -2,9 +2,9 @@
 
 from dynafs.background.expiry.versions import Candidate
 from dynafs.background.rejoin import zombies
-from dynafs.files.history.changes import Purge, RequiredState
-from dynafs.files.history.recount import Tally
-from dynafs.replica.references import ReferenceService
+from dynafs.cluster.replica.references import ReferenceService
+from dynafs.core.files.history.changes import Purge, RequiredState
+from dynafs.core.files.history.recount import Tally
 
 _due = Candidate.due
 

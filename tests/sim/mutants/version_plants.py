@@ -6,18 +6,18 @@ from dynafs.background.expiry.versions import Candidate
 from dynafs.background.garbage_collection import manifest_scan, tombstones
 from dynafs.background.repair.upload_lookup import UploadLookup
 from dynafs.background.scrub import record_walk
-from dynafs.catalog.point_in_time import Moment
-from dynafs.catalog.versioning import VersioningSwitch
-from dynafs.coordinator.commit_gate import CommitGate
-from dynafs.coordinator.history import rows
-from dynafs.coordinator.history.clocks import OwnerClocks
-from dynafs.coordinator.history.head_goal import HeadGoal
-from dynafs.files.history.changes import Purge
-from dynafs.files.history.fields import Note
-from dynafs.files.history.ids import NUMBER_MAX
-from dynafs.files.history.locks import Retention
-from dynafs.files.history.rule import Rule
-from dynafs.files.history.times import AgreedTime
+from dynafs.cluster.coordinator.commit_gate import CommitGate
+from dynafs.cluster.coordinator.history import rows
+from dynafs.cluster.coordinator.history.clocks import OwnerClocks
+from dynafs.cluster.coordinator.history.head_goal import HeadGoal
+from dynafs.core.files.history.changes import Purge
+from dynafs.core.files.history.fields import Note
+from dynafs.core.files.history.ids import NUMBER_MAX
+from dynafs.core.files.history.locks import Retention
+from dynafs.core.files.history.rule import Rule
+from dynafs.core.files.history.times import AgreedTime
+from dynafs.objects.catalog.point_in_time import Moment
+from dynafs.objects.catalog.versioning import VersioningSwitch
 from tests.sim.mutants.lock_plants import UNGUARDED_HEADS
 
 _add, _check_purge, _version_in, _ask = Rule.add, Rule.check_purge, rows.version_in, UploadLookup._ask

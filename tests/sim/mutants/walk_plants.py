@@ -5,9 +5,9 @@ from dynafs.background.scrub import record_walk
 from dynafs.background.scrub.bulk_confirmation import BulkConfirmation
 from dynafs.background.scrub.record_walk import RecordWalk
 from dynafs.background.scrub.shortlist import Shortlist
-from dynafs.coordinator.stripes.presence import Presence
-from dynafs.wire import records
-from dynafs.wire.checksummed import PREFIX_SIZE_BYTES, wrap
+from dynafs.cluster.coordinator.stripes.presence import Presence
+from dynafs.core.wire import records
+from dynafs.core.wire.checksummed import PREFIX_SIZE_BYTES, wrap
 
 _unsettled = BulkConfirmation.unsettled
 

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import aiohttp
 
-from dynafs.access.signature_v4 import UNSIGNED
+from dynafs.core.access.signature_v4 import UNSIGNED
 from tools.bench.failures.results import Request
 from tools.bench.peers.results import CaseFailed
 from tools.bench.s3_requests import Signer

@@ -12,7 +12,7 @@ from contextlib import closing
 from typing import NamedTuple
 from urllib.parse import quote
 
-from dynafs.access.signature_v4 import UNSIGNED
+from dynafs.core.access.signature_v4 import UNSIGNED
 from tools.bench.s3_requests import BUCKET, Signer
 
 #: A request fails after this long without a byte. A connection is not used again after `IDLE_S`.

@@ -13,7 +13,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any, NamedTuple
 
-from dynafs.ring.fragments import is_codable
+from dynafs.core.ring.fragments import is_codable
 from tools.bench.peers.load import send
 from tools.bench.peers.results import CaseFailed
 from tools.bench.peers.stores import DynafsStore, stats_below

@@ -12,7 +12,7 @@ from hashlib import md5, sha256
 from http.client import HTTPSConnection
 from xml.etree import ElementTree as ET
 
-from dynafs.access.signature_v4 import UNSIGNED
+from dynafs.core.access.signature_v4 import UNSIGNED
 from tools.bench.machine import KIB, MIB
 from tools.bench.peers.results import CaseFailed
 from tools.bench.s3_requests import Signer

@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import NamedTuple, TypeVar
 
 from dynafs.client import DynafsClient
+from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.errors import ServerRefused
-from dynafs.files.lifecycle import Lifecycle, LifecycleRule
 from tools.bench.job_runs import POLL_S
 from tools.bench.links.client import PUTS_AT_ONCE, RequestFailed, new_path
 from tools.bench.machine import KIB, MIB, cpu_s

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from dynafs.storage import position_file
 from dynafs.storage.directory import BALLAST_FILE, POSITION_FILE
+
 from tools.faults.accidents.layouts import SITE
 from tools.faults.accidents.sandbox import MS_BIND, MS_REMOUNT, mount, unmount
 

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from dynafs.ring.fragments import is_codable
+from dynafs.core.ring.fragments import is_codable
 from tools.faults.dead_disk.files import PLAIN, Files
 from tools.faults.dead_disk.sites import Nodes
 from tools.faults.dead_disk.traffic import Traffic

@@ -12,12 +12,12 @@ from dynafs.admin.ring_changes.data_sizes import PartitionSize, by_file_system, 
 from dynafs.admin.ring_changes.weights.weighing import file_systems_in
 from dynafs.admin.survey.node_status import NodeReport
 from dynafs.config import StorageSettings
-from dynafs.ring.fragments import DATA_SLOTS
-from dynafs.ring.holders import slot_loads_max
-from dynafs.ring.ring import Member, Ring
-from dynafs.ring.shares import loads_max
-from dynafs.ring.weights import sizes_of, weights_by_size
-from dynafs.wire.messages.ring import DiskSpace
+from dynafs.core.ring.fragments import DATA_SLOTS
+from dynafs.core.ring.holders import slot_loads_max
+from dynafs.core.ring.ring import Member, Ring
+from dynafs.core.ring.shares import loads_max
+from dynafs.core.ring.weights import sizes_of, weights_by_size
+from dynafs.core.wire.messages.ring import DiskSpace
 
 #: The least gain that is worth moving data for, as a share of what the cluster can hold now.
 GAIN_MIN = 0.1

@@ -11,14 +11,14 @@ from typing import NamedTuple
 import msgspec
 
 from dynafs.admin.ring_changes.staging import RingChanges
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.facts import put_fact_soon
+from dynafs.cluster.membership.ring_consensus import RingConsensus
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.transition import Step
+from dynafs.core.ring.weights import is_about, newcomer_weight
 from dynafs.errors import ChangeRefused
-from dynafs.membership.cluster import Cluster
-from dynafs.membership.facts import put_fact_soon
-from dynafs.membership.ring_consensus import RingConsensus
-from dynafs.ports import Store
-from dynafs.ring.change import Change
-from dynafs.ring.transition import Step
-from dynafs.ring.weights import is_about, newcomer_weight
+from dynafs.local.ports import Store
 
 DISKS_FACT = "machine_disks"
 

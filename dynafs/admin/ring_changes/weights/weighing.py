@@ -5,13 +5,13 @@ from dataclasses import replace
 
 from dynafs.admin.joining.newcomers import Newcomers
 from dynafs.admin.survey.node_status import CONNECT_MAX_S, NodeReport, StatusSurvey
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.core.ring.change import Change, changed
+from dynafs.core.ring.ring import Member
+from dynafs.core.ring.transition import RingState
+from dynafs.core.ring.weights import FileSystem, Sizes, newcomer_weight, sizes_of, successor_weight, weights_by_size
 from dynafs.errors import ChangeRefused, NodesApart
 from dynafs.errors.names import name_list
-from dynafs.membership.cluster import Cluster
-from dynafs.ring.change import Change, changed
-from dynafs.ring.ring import Member
-from dynafs.ring.transition import RingState
-from dynafs.ring.weights import FileSystem, Sizes, newcomer_weight, sizes_of, successor_weight, weights_by_size
 
 _BY_SIZE = "weights by size"
 

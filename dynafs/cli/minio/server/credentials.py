@@ -3,11 +3,11 @@
 import os
 from pathlib import Path
 
-from dynafs.access import check_key_id, check_secret
 from dynafs.cli.minio.server.translation import Translation
 from dynafs.cli.nodes.habits import PAIRS, REPLACEMENTS
 from dynafs.cli.nodes.provisioning import ALWAYS, MODE_VARIABLE
 from dynafs.config.secret_files import read_secret
+from dynafs.core.access import check_key_id, check_secret
 from dynafs.errors import RequestInvalid
 
 #: Where Docker mounts secrets. A _FILE variable may give just a name in it.

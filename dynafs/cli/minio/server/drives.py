@@ -18,12 +18,12 @@ from dynafs.config.defaults import MACHINE_NODES_MAX
 from dynafs.config.loading import read_tables
 from dynafs.config.path_checks import exists
 from dynafs.config.user_files import user_path
+from dynafs.core.files.name import check_bucket
+from dynafs.core.ring.names import excerpt
 from dynafs.errors import DynafsError, StoreRefused
-from dynafs.files.name import check_bucket
-from dynafs.ring.names import excerpt
-from dynafs.storage.directory import SETTINGS_FILE, is_ours
-from dynafs.storage.first_start import check_first_start
-from dynafs.storage.other_stores import check_no_other_store
+from dynafs.local.storage.directory import SETTINGS_FILE, is_ours
+from dynafs.local.storage.first_start import check_first_start
+from dynafs.local.storage.other_stores import check_no_other_store
 
 _RANGE = re.compile(r"\{([0-9]{1,6})\.\.\.([0-9]{1,6})\}")
 

@@ -14,7 +14,7 @@ from dynafs.config.interfaces import EVERY_HOST
 from dynafs.config.path_checks import is_dir, lexists
 from dynafs.config.secret_files import is_exposed
 from dynafs.config.user_files import user_path
-from dynafs.ring.names import excerpt, is_address
+from dynafs.core.ring.names import excerpt, is_address
 
 MINIO_PORT = 9000
 CERTIFICATE = "public.crt"

@@ -7,12 +7,12 @@ from pathlib import Path
 
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.managed import ManagedDirectory
+from dynafs.cluster.membership.stored_ring import read_ring_file
 from dynafs.config import Settings
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.core.ring.ring import Ring, disk_count
 from dynafs.errors import ConfigError
 from dynafs.errors.counts import counted
-from dynafs.membership.stored_ring import read_ring_file
-from dynafs.quorum import QuorumPolicy
-from dynafs.ring.ring import Ring, disk_count
 
 #: The fewest copies with which reads and writes outlast the loss of a disk.
 DEFAULT_MAX = 3

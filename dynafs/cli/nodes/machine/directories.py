@@ -12,7 +12,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from dynafs.admin.ring_changes.local_nodes import LocalNode
-from dynafs.certificates.stored import authority_in
 from dynafs.cli.nodes.enrollment import Enrollment
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.machine.copies import check_kept, copies_to_found, fitting_bytes, writable_bytes
@@ -28,14 +27,15 @@ from dynafs.config.master_key import check_apart
 from dynafs.config.obstacles import Obstacle, obstacle_of
 from dynafs.config.path_checks import exists
 from dynafs.config.problems import Problems
+from dynafs.core.ring.ring import Ring
+from dynafs.core.ring.survival import domains_of
+from dynafs.core.ring.transition import Step
 from dynafs.errors import ConfigError, DynafsError, StoreRefused
-from dynafs.observe.service_manager import is_supervised
-from dynafs.ring.ring import Ring
-from dynafs.ring.survival import domains_of
-from dynafs.ring.transition import Step
-from dynafs.storage.access import check_access
-from dynafs.storage.directory import INIT_FILE, NODE_FOLDER_PREFIX, RING_FILE, SETTINGS_FILE, is_in_use
-from dynafs.storage.index.index_files import data_files
+from dynafs.local.certificates.stored import authority_in
+from dynafs.local.observe.service_manager import is_supervised
+from dynafs.local.storage.access import check_access
+from dynafs.local.storage.directory import INIT_FILE, NODE_FOLDER_PREFIX, RING_FILE, SETTINGS_FILE, is_in_use
+from dynafs.local.storage.index.index_files import data_files
 
 
 def is_machine(paths: Sequence[Path], nodes_per_disk: int) -> bool:

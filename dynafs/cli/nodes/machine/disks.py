@@ -11,17 +11,17 @@ from typing import Any, NamedTuple, TypeVar
 
 from dynafs.cli.nodes.managed import ManagedDirectory
 from dynafs.cli.nodes.seat import Seat, seat_in
+from dynafs.cluster.membership.stored_ring import read_ring_file
 from dynafs.config import StorageSettings
 from dynafs.config.file_systems import mount_of
 from dynafs.config.path_checks import exists
+from dynafs.core.ring.transition import RingState
 from dynafs.errors import ConfigError, StoreRefused
-from dynafs.membership.stored_ring import read_ring_file
-from dynafs.ring.transition import RingState
-from dynafs.storage.directory import INIT_FILE, SETTINGS_FILE, name_in
-from dynafs.storage.first_start import check_first_start
-from dynafs.storage.mounts import check_mounts
-from dynafs.storage.nesting import check_not_nested
-from dynafs.storage.other_stores import check_no_other_store
+from dynafs.local.storage.directory import INIT_FILE, SETTINGS_FILE, name_in
+from dynafs.local.storage.first_start import check_first_start
+from dynafs.local.storage.mounts import check_mounts
+from dynafs.local.storage.nesting import check_not_nested
+from dynafs.local.storage.other_stores import check_no_other_store
 
 ANSWER_S_MAX = 15.0
 BLOCK_DEVICES = Path("/sys/dev/block")

@@ -5,7 +5,6 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple, Self
 
-from dynafs.certificates.stored import authority_in
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.managed import (
     ACCESS_KEY_FILE,
@@ -21,8 +20,9 @@ from dynafs.cli.nodes.seat import Seat
 from dynafs.config.defaults import own_address
 from dynafs.config.overrides import Tables, merged
 from dynafs.config.path_checks import exists, lexists
-from dynafs.storage.directory import KEY_FILE, KEY_SIZE_BYTES, read_node_key, write_durably
-from dynafs.wire.identity import Identity
+from dynafs.core.wire.identity import Identity
+from dynafs.local.certificates.stored import authority_in
+from dynafs.local.storage.directory import KEY_FILE, KEY_SIZE_BYTES, read_node_key, write_durably
 
 
 class Inheritance(NamedTuple):

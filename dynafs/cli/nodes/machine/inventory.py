@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from dynafs.cli.nodes.machine.disks import Finding
 from dynafs.cli.nodes.managed import MACHINE_FILE, ManagedDirectory
 from dynafs.cli.nodes.seat import Roster, Volume
+from dynafs.core.ring.survival import domains_of
+from dynafs.core.ring.transition import RingState
 from dynafs.errors import StoreRefused
-from dynafs.ring.survival import domains_of
-from dynafs.ring.transition import RingState
 
 
 def conflicts(roster: Roster, found: Mapping[Path, Finding]) -> dict[Path, str]:

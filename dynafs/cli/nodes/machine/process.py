@@ -9,7 +9,7 @@ from dynafs.admin.ring_changes.local_nodes import LocalNode
 from dynafs.cli.nodes.interpreter import own_command, own_environment
 from dynafs.cli.nodes.launch import Launch
 from dynafs.http.connections.lent_sockets import is_retired, retire
-from dynafs.observe.service_manager import OPENING, SEEKING, SUPERVISED_VARIABLE
+from dynafs.local.observe.service_manager import OPENING, SEEKING, SUPERVISED_VARIABLE
 
 #: They are meant for the machine, not for each node.
 _WITHHELD = ("NOTIFY_SOCKET", "DYNAFS_JOIN_TOKEN", "DYNAFS_JOIN_TOKEN_FILE", "DYNAFS_NODES_PER_DISK", "DYNAFS_COPIES")

@@ -17,8 +17,8 @@ from dynafs.cli.nodes.serving import tell_terminal
 from dynafs.cli.output import EXIT_USAGE, fail, human_size
 from dynafs.config.endpoint import endpoint_of
 from dynafs.errors import ConfigError, DynafsError
-from dynafs.observe.events import configure_logs, get_logger
-from dynafs.observe.lossy_stream import ignore_stderr_failures
+from dynafs.local.observe.events import configure_logs, get_logger
+from dynafs.local.observe.lossy_stream import ignore_stderr_failures
 
 
 def run_machine(launch: Launch, paths: Sequence[Path], nodes_per_disk: int) -> None:

@@ -12,9 +12,9 @@ from dynafs.cli.nodes.machine.directories import Directories, Stock
 from dynafs.cli.nodes.machine.process import NodeProcess
 from dynafs.cli.output import message_of
 from dynafs.config.obstacles import Obstacle
-from dynafs.observe.events import get_logger
-from dynafs.observe.failures import sendable
-from dynafs.observe.service_manager import FOUNDING, OPENING, SEEKING, UNSTAGED, StatusReporter, report_end
+from dynafs.local.observe.events import get_logger
+from dynafs.local.observe.failures import sendable
+from dynafs.local.observe.service_manager import FOUNDING, OPENING, SEEKING, UNSTAGED, StatusReporter, report_end
 
 log = get_logger()
 

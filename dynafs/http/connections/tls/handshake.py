@@ -23,7 +23,7 @@ from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.tcp_state import tcp_state
 from dynafs.http.connections.tls.session import Session
 from dynafs.http.connections.tls.transport import TlsTransport
-from dynafs.threads.pool import CORES, OWNER, Pool
+from dynafs.local.threads.pool import CORES, OWNER, Pool
 
 #: The most that waits in memory for a thread, twice a hello with a post-quantum key. The loop reads more at once.
 HELLO_SIZE_BYTES_MAX = 4 << 10

@@ -3,7 +3,7 @@
 import os
 
 from dynafs.http.connections.tls.session import BATCH_SIZE_BYTES, Session
-from dynafs.threads.sockets import LentSocket
+from dynafs.local.threads.sockets import LentSocket
 
 
 class LentSession(LentSocket):

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 from dynafs.http.connections.tls.lent_session import LentSession
 from dynafs.http.connections.tls.session import BATCH_SIZE_BYTES, Session
-from dynafs.threads.sockets import Lender, lend
+from dynafs.local.threads.sockets import Lender, lend
 
 T = TypeVar("T")
 

@@ -5,13 +5,12 @@ from typing import Any
 import msgspec
 from aiohttp import web
 
-from dynafs.access import Action
 from dynafs.api.locks import LegalHoldChange, RetentionChange, VersionRetention
+from dynafs.core.access import Action
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.history.changes import Purge, SetLegalHold, SetRetention
+from dynafs.core.files.history.locks import NO_LOCK, Lock, Retention
 from dynafs.errors import RequestInvalid
-from dynafs.files import FileName, Version
-from dynafs.files.history.changes import Purge, SetLegalHold, SetRetention
-from dynafs.files.history.locks import NO_LOCK, Lock, Retention
-from dynafs.gateway import QuorumOverride
 from dynafs.http.access.audit import DETAILS, subject_of
 from dynafs.http.access.conditions import (
     lock_facts,
@@ -22,6 +21,7 @@ from dynafs.http.native.queries import DeleteQuery, LegalHoldQuery, RetentionQue
 from dynafs.http.request_keys import request_key
 from dynafs.http.responses import version_id_field
 from dynafs.http.routing.route import Call
+from dynafs.objects.gateway import QuorumOverride
 from dynafs.services import Services
 
 

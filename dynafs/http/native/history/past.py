@@ -8,15 +8,14 @@ from typing import NamedTuple, Self, cast
 import msgspec
 from aiohttp import web
 
-from dynafs.access import Action
 from dynafs.api.errors import ErrorDetail
 from dynafs.api.files import FilePage
 from dynafs.api.scalars import UnixMs
 from dynafs.api.times import past_ms
 from dynafs.api.versions import RestoreAction, RestoreChange, RestoreProgress, RestoreRequest
+from dynafs.core.access import Action
+from dynafs.core.files import FileName
 from dynafs.errors import RequestInvalid
-from dynafs.files import FileName
-from dynafs.gateway.history import Restore, Restored
 from dynafs.http.access.audit import DETAILS, subject_of
 from dynafs.http.access.conditions import (
     VERSION_ID,
@@ -30,6 +29,7 @@ from dynafs.http.native.queries import FilesQuery, VersionQuery
 from dynafs.http.responses import json_response, listed_file
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
+from dynafs.objects.gateway.history import Restore, Restored
 from dynafs.services import Services
 
 

@@ -5,19 +5,19 @@ from contextlib import suppress
 from aiohttp import web
 from msgspec import UNSET
 
-from dynafs.access import Action
 from dynafs.api.locks import ObjectLockChange
 from dynafs.api.versions import BucketVersioning, VersioningChange
-from dynafs.catalog.bucket_settings import ATTEMPTS_MAX, setting_etag, stored_setting
+from dynafs.core.access import Action
+from dynafs.core.files.keep_rule import keep_rule, with_keep_days
+from dynafs.core.files.lifecycle import SETTING as LIFECYCLE
+from dynafs.core.files.lifecycle import Lifecycle
+from dynafs.core.files.versioning import VersioningMode, versioning_of
+from dynafs.core.files.write_condition import WriteCondition
 from dynafs.errors import Overloaded, PreconditionFailed
-from dynafs.files.keep_rule import keep_rule, with_keep_days
-from dynafs.files.lifecycle import SETTING as LIFECYCLE
-from dynafs.files.lifecycle import Lifecycle
-from dynafs.files.versioning import VersioningMode, versioning_of
-from dynafs.files.write_condition import WriteCondition
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
+from dynafs.objects.catalog.bucket_settings import ATTEMPTS_MAX, setting_etag, stored_setting
 from dynafs.services import Services
 
 

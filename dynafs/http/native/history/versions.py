@@ -2,12 +2,10 @@
 
 from aiohttp import web
 
-from dynafs.access import Action
-from dynafs.admission.tickets import next_turn
 from dynafs.api.versions import VersionEntry, VersionPage
-from dynafs.catalog.listing import SHARED_ROWS_MAX
-from dynafs.files import FileName
-from dynafs.gateway.history import Position, VersionListing
+from dynafs.cluster.admission.tickets import next_turn
+from dynafs.core.access import Action
+from dynafs.core.files import FileName
 from dynafs.http.access.conditions import (
     listing_facts,
 )
@@ -19,6 +17,8 @@ from dynafs.http.native.permissions import as_listed
 from dynafs.http.native.queries import HistoryQuery, VersionsQuery
 from dynafs.http.responses import json_response, shown_headers
 from dynafs.http.routing.route import Call
+from dynafs.objects.catalog.listing import SHARED_ROWS_MAX
+from dynafs.objects.gateway.history import Position, VersionListing
 from dynafs.services import Services
 
 

@@ -11,13 +11,13 @@ from dynafs.api.operating.audit_search import PAGE_MATCHES_MAX
 from dynafs.api.scalars import BucketName, PastTime
 from dynafs.api.times import any_ms, past_ms
 from dynafs.config.addresses import client_network
+from dynafs.core.files.name import check_bucket
+from dynafs.core.wire.messages.audit import AuditFilter
 from dynafs.errors import RequestInvalid
-from dynafs.files.name import check_bucket
 from dynafs.http.native.queries import Cursor, Prefix
 from dynafs.http.responses import json_response
 from dynafs.http.routing.route import Call
 from dynafs.services import Services
-from dynafs.wire.messages.audit import AuditFilter
 
 TEXT_SIZE_BYTES_MAX = 1024
 OPERATIONS_MAX = 20

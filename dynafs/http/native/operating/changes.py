@@ -1,7 +1,7 @@
 """The body of a request to stage a change, as a change of the ring."""
 
 from dynafs.api.operating.ring_changes import Join, Leave, Replace, SetCode, SetCopies, SetWeight, SetZone
-from dynafs.ring.change import Change
+from dynafs.core.ring.change import Change
 
 
 def change_of(body: Join | Leave | Replace | SetWeight | SetZone | SetCopies | SetCode) -> Change:

@@ -10,10 +10,10 @@ from dynafs.api.operating.encryption import (
     LostKeys,
     SavedKey,
 )
-from dynafs.catalog.keyring import SETTING
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call, PlainCall
+from dynafs.objects.catalog.keyring import SETTING
 from dynafs.services import Services
 
 

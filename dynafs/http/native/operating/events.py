@@ -5,11 +5,11 @@ import asyncio
 import msgspec
 from aiohttp import web
 
-from dynafs.access import Action
 from dynafs.admin.status.changes import Watcher
 from dynafs.api.operating.events import Change
+from dynafs.core.access import Action
+from dynafs.core.files.name import check_bucket
 from dynafs.errors import DynafsError, RequestInvalid
-from dynafs.files.name import check_bucket
 from dynafs.http.access.permit import Permit
 from dynafs.http.native.queries import EventsQuery
 from dynafs.http.responses import EVENT_STREAM

@@ -2,15 +2,16 @@
 
 from aiohttp import web
 
-from dynafs.access import Action
 from dynafs.admin.replicas.whereabouts import ChunkWhereabouts
 from dynafs.admin.ring_changes.code_plan import hardware_of
 from dynafs.api.files import ChunkCopies, FileMetadata, Fragment
 from dynafs.api.operating.placement import Place, Places
-from dynafs.files import FileName
-from dynafs.files.layout import Layout
-from dynafs.files.tags import tags_of
-from dynafs.gateway import QuorumOverride
+from dynafs.core.access import Action
+from dynafs.core.files import FileName
+from dynafs.core.files.layout import Layout
+from dynafs.core.files.tags import tags_of
+from dynafs.core.ring import file_hash, partition_of
+from dynafs.core.ring.fragments import slot_of
 from dynafs.http.acls import visible_acl
 from dynafs.http.native.history.locks import visible_lock
 from dynafs.http.native.history.past import wanted_version_id
@@ -19,8 +20,7 @@ from dynafs.http.responses import file_version, json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
 from dynafs.http.tags import reading_tags
-from dynafs.ring import file_hash, partition_of
-from dynafs.ring.fragments import slot_of
+from dynafs.objects.gateway import QuorumOverride
 from dynafs.services import Services
 
 

@@ -10,11 +10,11 @@ from msgspec import Meta
 from dynafs.api.operating.inspection import EVENTS, EVENTS_MAX, LOG_LEVELS, LogLevel
 from dynafs.api.scalars import NodeName, PastTime
 from dynafs.api.times import past_ms
+from dynafs.core.wire.messages.inspection import ReadLog
 from dynafs.errors import RequestInvalid
 from dynafs.http.responses import json_response
 from dynafs.http.routing.route import Call
 from dynafs.services import Services
-from dynafs.wire.messages.inspection import ReadLog
 
 
 class NodesQuery(msgspec.Struct, frozen=True):

@@ -5,15 +5,15 @@ from msgspec.structs import replace
 
 from dynafs.admin.ring_changes.code_plan import hardware_of
 from dynafs.api.operating.jobs import Hints, StoredHints
+from dynafs.cluster.membership.reports import check_known
+from dynafs.core.wire.messages.operations import ControlJob
 from dynafs.errors import NotFound, NotSupported
 from dynafs.errors.names import by_name
 from dynafs.http.native.queries import CensusQuery, JobQuery, JobRateQuery, LostQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call, PlainCall
-from dynafs.membership.reports import check_known
 from dynafs.services import Services
-from dynafs.wire.messages.operations import ControlJob
 
 
 def job_name(rest: str) -> str:

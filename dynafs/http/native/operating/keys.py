@@ -8,19 +8,19 @@ from collections.abc import Callable, Iterable
 import msgspec
 from aiohttp import web
 
-from dynafs.access import ANONYMOUS_ID, AccessKey, Right, check_key_id, check_secret
-from dynafs.access.key import SECRET_SIZE_BYTES, new_anonymous_key
-from dynafs.access.missing_buckets import expected_buckets
-from dynafs.access.owned_buckets import inheritance_warning
-from dynafs.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, given_by
 from dynafs.api.keys import Key, KeyExpiry, KeyGrant, Keys, KeySecret, MadeKey, NewKey
-from dynafs.catalog.buckets import MAKER
+from dynafs.core.access import ANONYMOUS_ID, AccessKey, Right, check_key_id, check_secret
+from dynafs.core.access.key import SECRET_SIZE_BYTES, new_anonymous_key
+from dynafs.core.access.missing_buckets import expected_buckets
+from dynafs.core.access.owned_buckets import inheritance_warning
+from dynafs.core.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, given_by
 from dynafs.errors import DynafsError, KeyExists, NotFound, RequestInvalid
 from dynafs.http.access.callers import TOKEN_ID
 from dynafs.http.native.missing_buckets import missing_warnings
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call, PlainCall
+from dynafs.objects.catalog.buckets import MAKER
 from dynafs.services import Services
 
 #: Random bytes of an id: 16 characters, as S3 clients expect them.

@@ -3,12 +3,12 @@
 from aiohttp import web
 
 from dynafs.api.operating.nodes import MachineAction
+from dynafs.core.wire.messages.operations import RestartNode, SetDraining
 from dynafs.http.native.queries import DrainQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
 from dynafs.services import Services
-from dynafs.wire.messages.operations import RestartNode, SetDraining
 
 
 class MachineRoutes:

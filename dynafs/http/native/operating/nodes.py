@@ -8,7 +8,7 @@ from dynafs.http.native.queries import DrainQuery, RateQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call, PlainCall
-from dynafs.observe import metrics
+from dynafs.local.observe import metrics
 from dynafs.services import Services
 
 

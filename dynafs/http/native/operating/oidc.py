@@ -5,9 +5,9 @@ from typing import cast
 
 from aiohttp import web
 
-from dynafs.access.provider import check_provider_name, client_secret_in
-from dynafs.access.session import DURATION_S_MAX, Terms
 from dynafs.api.oidc import LoginChoices, LoginCode, LoginUrl, Providers, ProviderStatus, RevokedUser
+from dynafs.core.access.provider import check_provider_name, client_secret_in
+from dynafs.core.access.session import DURATION_S_MAX, Terms
 from dynafs.errors import IdentityTokenInvalid, NotFound, ProviderUnavailable, RequestInvalid
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.access.callers import CALLER, Caller, Callers

@@ -12,12 +12,12 @@ from dynafs.admin.survey.node_status import NodeReport
 from dynafs.api.headers import OWNERS
 from dynafs.api.operating.ring import OwnerNode, RingOwners
 from dynafs.config import is_loopback, joined
-from dynafs.files import FileName
+from dynafs.core.files import FileName
+from dynafs.core.ring import Ring, file_hash
+from dynafs.core.ring.names import is_address
+from dynafs.core.ring.view import RingView
 from dynafs.http.responses import json_response
 from dynafs.http.routing.route import PlainCall
-from dynafs.ring import Ring, file_hash
-from dynafs.ring.names import is_address
-from dynafs.ring.view import RingView
 from dynafs.services import Services
 
 #: How long one survey of all nodes serves further requests.

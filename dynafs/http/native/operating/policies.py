@@ -5,23 +5,23 @@ from collections.abc import Collection
 import msgspec
 from aiohttp import web
 
-from dynafs.access import ANONYMOUS_ID, AccessKey
-from dynafs.access.policy.key_policies import key_policy_text
-from dynafs.access.policy.parser import stored_policy
-from dynafs.access.policy.visitors import opens_files
 from dynafs.api.policies import AccessQuestion, PathAccess, PolicyDraft, PolicyProblems, PolicyText
 from dynafs.api.policy_problems import problems_of
-from dynafs.catalog.policies import policy_etag
+from dynafs.core.access import ANONYMOUS_ID, AccessKey
+from dynafs.core.access.policy.key_policies import key_policy_text
+from dynafs.core.access.policy.parser import stored_policy
+from dynafs.core.access.policy.visitors import opens_files
+from dynafs.core.files.name import check_bucket
 from dynafs.errors import NotFound, PolicyInvalid
-from dynafs.files.name import check_bucket
-from dynafs.gateway.access_check import AccessCheck
-from dynafs.gateway.authorization import NO_KEY, ROOT_KEY
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.fields import write_condition_of
 from dynafs.http.native.queries import AccessQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
+from dynafs.objects.catalog.policies import policy_etag
+from dynafs.objects.gateway.access_check import AccessCheck
+from dynafs.objects.gateway.authorization import NO_KEY, ROOT_KEY
 from dynafs.services import Services
 
 

@@ -3,15 +3,15 @@
 from aiohttp import web
 from msgspec.structs import replace
 
-from dynafs.access import Action, Right
 from dynafs.api.public import PublicEntries
+from dynafs.core.access import Action, Right
 from dynafs.errors.names import in_order
-from dynafs.gateway.public import PublicGateway
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.native.queries import ClosingQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
+from dynafs.objects.gateway.public import PublicGateway
 from dynafs.services import Services
 
 

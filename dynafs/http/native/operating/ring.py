@@ -19,17 +19,17 @@ from dynafs.api.operating.ring import (
     TransferProgress,
 )
 from dynafs.api.operating.ring_changes import Leave, RingChange, RingCommit, SetWeights
+from dynafs.core.ring.change import Change
+from dynafs.core.ring.history import Past
+from dynafs.core.ring.plan import Plan
+from dynafs.core.ring.shares import fair_shares
+from dynafs.core.ring.transition import RingState, Step
 from dynafs.errors import DynafsError, RingChanged
 from dynafs.errors.names import in_order
 from dynafs.http.native.operating.changes import change_of
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call, PlainCall
-from dynafs.ring.change import Change
-from dynafs.ring.history import Past
-from dynafs.ring.plan import Plan
-from dynafs.ring.shares import fair_shares
-from dynafs.ring.transition import RingState, Step
 from dynafs.services import Services
 
 #: Partitions of one node that are listed as not transferred yet.

@@ -7,16 +7,16 @@ from itertools import compress
 import msgspec
 from aiohttp import web
 
-from dynafs.access import Action, BucketRight, Credential, Right, sign_url
-from dynafs.access.policy.condition_keys import SIGNATURE_AGE
-from dynafs.access.rights import names_of
-from dynafs.access.session import SessionKey
-from dynafs.access.signed_url import SIGNED_AT
 from dynafs.api.keys import Login, Session, SignedUrl, UrlToSign
+from dynafs.core.access import Action, BucketRight, Credential, Right, sign_url
+from dynafs.core.access.policy.condition_keys import SIGNATURE_AGE
+from dynafs.core.access.rights import names_of
+from dynafs.core.access.session import SessionKey
+from dynafs.core.access.signed_url import SIGNED_AT
+from dynafs.core.files import FileName
+from dynafs.core.files.history.ids import check_version_id
+from dynafs.core.files.name import check_bucket
 from dynafs.errors import RequestInvalid, Unauthorized
-from dynafs.files import FileName
-from dynafs.files.history.ids import check_version_id
-from dynafs.files.name import check_bucket
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.access.callers import CALLER, Caller, Callers
 from dynafs.http.access.permissions import Access

@@ -4,12 +4,12 @@ from aiohttp import web
 from msgspec import UNSET
 
 from dynafs.api.notifications import NewTarget, TargetList, TargetTest
-from dynafs.events.event import Actor
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.native.queries import TargetRemovalQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call, PlainCall
+from dynafs.objects.events.event import Actor
 from dynafs.services import Services
 
 

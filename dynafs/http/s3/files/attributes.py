@@ -4,8 +4,8 @@ from collections.abc import Mapping
 
 from aiohttp import web
 
-from dynafs.access import Action
-from dynafs.files import Version
+from dynafs.core.access import Action
+from dynafs.core.files import Version
 from dynafs.http.responses import http_date
 from dynafs.http.s3.call import S3Call, checksums_of, element_of, number_in, xml_response
 from dynafs.http.s3.documents import Content
@@ -13,7 +13,7 @@ from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.etags import shown_etag
 from dynafs.http.s3.files.parts import is_multipart, part_checksum, parts_of
 from dynafs.http.s3.versions import action_on, version_field
-from dynafs.multipart.upload_sessions import PARTS_MAX
+from dynafs.objects.multipart.upload_sessions import PARTS_MAX
 from dynafs.services import Services
 
 PARTS_SHOWN_MAX = 1000

@@ -3,15 +3,15 @@
 from base64 import b64encode
 from contextlib import closing
 
-from dynafs.admission.tickets import next_turn
-from dynafs.files import Version
-from dynafs.files.ranges import ByteRange
-from dynafs.files.version import CHECKSUM_TYPE_FIELD, checksum_field
-from dynafs.gateway import CopySource
+from dynafs.cluster.admission.tickets import next_turn
+from dynafs.core.files import Version
+from dynafs.core.files.ranges import ByteRange
+from dynafs.core.files.version import CHECKSUM_TYPE_FIELD, checksum_field
 from dynafs.http.access.callers import share_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.s3.call import S3Call
 from dynafs.http.s3.checksums import new_checksum
+from dynafs.objects.gateway import CopySource
 from dynafs.services import Services
 
 

@@ -8,16 +8,13 @@ from aiohttp import web
 from blake3 import blake3
 from msgspec.structs import replace
 
-from dynafs.access import Action
-from dynafs.contents.outcomes import RequestKey
+from dynafs.core.access import Action
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.conditions import parse_date
+from dynafs.core.files.history.changes import Purge
+from dynafs.core.files.version import UPLOAD_ID_SIZE_BYTES
+from dynafs.core.files.write_condition import WriteCondition
 from dynafs.errors import DynafsError, NotFound, PreconditionFailed, VersionIsMarker
-from dynafs.files import FileName, Version
-from dynafs.files.conditions import parse_date
-from dynafs.files.history.changes import Purge
-from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
-from dynafs.files.write_condition import WriteCondition
-from dynafs.gateway import Write
-from dynafs.gateway.deletion import Removal
 from dynafs.http.access.audit import subject_of
 from dynafs.http.access.conditions import (
     IF_MATCH,
@@ -34,6 +31,9 @@ from dynafs.http.s3.errors import MARKER_HEADER, VERSION_HEADER, S3Error, refusa
 from dynafs.http.s3.etags import stored_condition
 from dynafs.http.s3.subresources.locks import bypasses_governance
 from dynafs.http.s3.versions import action_on, is_versioned, named_version
+from dynafs.objects.contents.outcomes import RequestKey
+from dynafs.objects.gateway import Write
+from dynafs.objects.gateway.deletion import Removal
 from dynafs.services import Services
 
 #: Keys of one DeleteObjects.

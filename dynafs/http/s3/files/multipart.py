@@ -8,12 +8,11 @@ from functools import partial
 from aiohttp import web
 
 from dynafs.api.headers import ATTRIBUTES_IN_BODY
+from dynafs.core.files import Version
+from dynafs.core.files.conditions import parse_date
+from dynafs.core.files.ranges import ByteRange
+from dynafs.core.files.version import CHECKSUM_TYPE_FIELD, checksum_field
 from dynafs.errors import NotFound, OutcomeUnknown, RangeNotSatisfiable, VersionIsMarker
-from dynafs.files import Version
-from dynafs.files.conditions import parse_date
-from dynafs.files.ranges import ByteRange
-from dynafs.files.version import CHECKSUM_TYPE_FIELD, checksum_field
-from dynafs.gateway import BodyInfo, Write
 from dynafs.http.access.listing_slot import in_listing_slot
 from dynafs.http.fields import Headers
 from dynafs.http.s3.call import (
@@ -47,10 +46,11 @@ from dynafs.http.s3.subresources.tags import given_field
 from dynafs.http.s3.subresources.website import redirect_field
 from dynafs.http.s3.unsupported import check_write
 from dynafs.http.s3.versions import SOURCE_VERSION_HEADER, new_version_field, reading_copy_source, version_field
-from dynafs.multipart.open_uploads import OpenUpload
-from dynafs.multipart.part_choice import Completion, WantedPart
-from dynafs.multipart.upload_records import UploadSession
-from dynafs.multipart.upload_sessions import PARTS_MAX
+from dynafs.objects.gateway import BodyInfo, Write
+from dynafs.objects.multipart.open_uploads import OpenUpload
+from dynafs.objects.multipart.part_choice import Completion, WantedPart
+from dynafs.objects.multipart.upload_records import UploadSession
+from dynafs.objects.multipart.upload_sessions import PARTS_MAX
 from dynafs.services import Services
 
 UPLOAD_ID = re.compile(r"[0-9a-f]{24}")

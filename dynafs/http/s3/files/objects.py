@@ -14,14 +14,13 @@ from functools import partial
 import msgspec
 from aiohttp import web
 
-from dynafs.access import Action
+from dynafs.core.access import Action
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.encoded_words import encoded
+from dynafs.core.files.ranges import ByteRange
+from dynafs.core.files.tags import tags_of
+from dynafs.core.files.version import CHECKSUM_TYPE_FIELD, REDIRECT_FIELD, S3_HEADER_FIELDS, TAGS_FIELD
 from dynafs.errors.counts import counted
-from dynafs.files import FileName, Version
-from dynafs.files.encoded_words import encoded
-from dynafs.files.ranges import ByteRange
-from dynafs.files.tags import tags_of
-from dynafs.files.version import CHECKSUM_TYPE_FIELD, REDIRECT_FIELD, S3_HEADER_FIELDS, TAGS_FIELD
-from dynafs.gateway import SSE_S3, UNCHANGED, Attributes, BodyInfo, CopySource, Write
 from dynafs.http.access.permissions import Access
 from dynafs.http.acls import acl_of_copy
 from dynafs.http.connections.pace import Pace
@@ -71,7 +70,8 @@ from dynafs.http.s3.versions import (
     reading_copy_source,
     version_field,
 )
-from dynafs.multipart.upload_sessions import PARTS_MAX
+from dynafs.objects.gateway import SSE_S3, UNCHANGED, Attributes, BodyInfo, CopySource, Write
+from dynafs.objects.multipart.upload_sessions import PARTS_MAX
 from dynafs.services import Services
 
 #: Request headers that count as a change, and so make it legal to copy an object onto itself.

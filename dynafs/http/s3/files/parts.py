@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from itertools import accumulate, groupby
 from typing import NamedTuple
 
-from dynafs.files import Version
-from dynafs.files.ranges import ByteRange
-from dynafs.files.version import (
+from dynafs.core.files import Version
+from dynafs.core.files.ranges import ByteRange
+from dynafs.core.files.version import (
     CHECKSUM_FIELDS,
     CHECKSUM_TYPE_FIELD,
     ETAG_DIGEST,

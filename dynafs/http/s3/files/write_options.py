@@ -1,7 +1,6 @@
 """What the headers of a PutObject ask for besides the body."""
 
-from dynafs.files.history.locks import NO_LOCK, Lock
-from dynafs.gateway import Encryption
+from dynafs.core.files.history.locks import NO_LOCK, Lock
 from dynafs.http.fields import Headers
 from dynafs.http.s3.call import S3Head, attributes_of
 from dynafs.http.s3.sse import asked_encryption
@@ -10,6 +9,7 @@ from dynafs.http.s3.subresources.locks import given_lock
 from dynafs.http.s3.subresources.tags import given_field
 from dynafs.http.s3.subresources.website import redirect_field
 from dynafs.http.s3.unsupported import check_write
+from dynafs.objects.gateway import Encryption
 from dynafs.services import Services
 
 

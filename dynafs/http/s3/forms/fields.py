@@ -6,7 +6,8 @@ from base64 import b64encode
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from dynafs.access.signature_v4 import Scope, sign, signing_key
+from dynafs.core.access.signature_v4 import Scope, sign, signing_key
+from dynafs.core.wire.hashing import mac_of
 from dynafs.errors import RequestInvalid
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
@@ -15,7 +16,6 @@ from dynafs.http.form import Form
 from dynafs.http.request import ClientRequest
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.signature import credential_in
-from dynafs.wire.hashing import mac_of
 
 #: Of all fields before the file, as on Amazon.
 FIELDS_SIZE_BYTES_MAX = 20_000

@@ -8,15 +8,14 @@ from urllib.parse import quote, urlencode
 from aiohttp import web
 from multidict import CIMultiDict
 
-from dynafs.access import Action
-from dynafs.access.signature_v4 import SESSION_TOKEN
-from dynafs.coordinator.forwarding import Receipt
+from dynafs.cluster.coordinator.forwarding import Receipt
+from dynafs.core.access import Action
+from dynafs.core.access.signature_v4 import SESSION_TOKEN
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.notifications import POST
+from dynafs.core.files.tags import FILE_TAGS_MAX
+from dynafs.core.files.version import TAGS_FIELD
 from dynafs.errors import NotSupported, Unauthorized
-from dynafs.files import FileName, Version
-from dynafs.files.notifications import POST
-from dynafs.files.tags import FILE_TAGS_MAX
-from dynafs.files.version import TAGS_FIELD
-from dynafs.gateway import BodyInfo, Replaces, Write
 from dynafs.http.access.audit import DETAILS, subject_of
 from dynafs.http.access.callers import Caller, Callers, share_of
 from dynafs.http.access.conditions import (
@@ -49,6 +48,7 @@ from dynafs.http.s3.subresources.tags import tags_in
 from dynafs.http.s3.subresources.website import redirect_field
 from dynafs.http.s3.unsupported import check_checksum_names, check_write
 from dynafs.http.s3.versions import new_version_field
+from dynafs.objects.gateway import BodyInfo, Replaces, Write
 from dynafs.services import Services
 
 #: {beginning of fields that change what is stored: what to do instead}

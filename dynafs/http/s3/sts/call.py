@@ -4,8 +4,7 @@ import re
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from dynafs.access.session import DURATION_S_MAX, DURATION_S_MIN, SessionKey, Terms
-from dynafs.catalog.sessions import KnownSession
+from dynafs.core.access.session import DURATION_S_MAX, DURATION_S_MIN, SessionKey, Terms
 from dynafs.errors import RequestInvalid
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.access.callers import Caller
@@ -13,6 +12,7 @@ from dynafs.http.oidc.identities import WebIdentities
 from dynafs.http.request import ClientRequest
 from dynafs.http.s3.call import iso_time
 from dynafs.http.s3.documents import Content
+from dynafs.objects.catalog.sessions import KnownSession
 from dynafs.services import Services
 
 #: Characters, as on Amazon.

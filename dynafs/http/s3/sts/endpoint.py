@@ -7,7 +7,7 @@ from urllib.parse import parse_qsl
 
 from aiohttp import web
 
-from dynafs.access import Action
+from dynafs.core.access import Action
 from dynafs.errors import RequestInvalid
 from dynafs.http.access.audit import subject_of
 from dynafs.http.access.callers import UNKNOWN, share_of

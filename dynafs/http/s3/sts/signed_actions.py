@@ -1,11 +1,11 @@
 """The actions of STS that an access key signs."""
 
-from dynafs.access import Right
-from dynafs.access.session import DURATION_S_DEFAULT, SessionKey
+from dynafs.core.access import Right
+from dynafs.core.access.session import DURATION_S_DEFAULT, SessionKey
+from dynafs.core.wire import features
 from dynafs.errors import Forbidden, NotSafe
 from dynafs.http.s3.authentication import refuse_signature
 from dynafs.http.s3.sts.call import ACCOUNT, Result, StsCall, arn_of
-from dynafs.wire import features
 
 
 async def assume_role(call: StsCall) -> Result:

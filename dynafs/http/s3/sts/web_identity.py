@@ -2,7 +2,7 @@
 
 import msgspec
 
-from dynafs.access.session import DURATION_S_MAX
+from dynafs.core.access.session import DURATION_S_MAX
 from dynafs.errors import RequestInvalid
 from dynafs.http.oidc.tokens import TOKEN_SIZE_MAX, Token
 from dynafs.http.s3.sts.call import Result, StsCall

@@ -8,11 +8,11 @@ from urllib.parse import urlencode
 
 from aiohttp import web
 
-from dynafs.access import Action, BucketRight, Right
 from dynafs.api.headers import PUBLIC_GRANTS, PUBLIC_READS, PUBLIC_SCOPES
-from dynafs.files import FileName
-from dynafs.files.acls import PRIVATE, PUBLIC_READ, Acl, acl_of
-from dynafs.files.version import ACL_FIELD
+from dynafs.core.access import Action, BucketRight, Right
+from dynafs.core.files import FileName
+from dynafs.core.files.acls import PRIVATE, PUBLIC_READ, Acl, acl_of
+from dynafs.core.files.version import ACL_FIELD
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.access.permissions import Access
 from dynafs.http.acls import check_may_set, reading_acl, replace_acl

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 from aiohttp import web
 
+from dynafs.core.files.cors import SETTING, Cors, CorsRule
 from dynafs.errors import DynafsError
-from dynafs.files.cors import SETTING, Cors, CorsRule
 from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.fields import Headers, joined
 from dynafs.http.s3.call import S3Call, xml_response

@@ -3,8 +3,8 @@
 import re
 from collections.abc import Mapping
 
+from dynafs.core.files.cors import AGE_S_MAX, RULES_MAX, Cors, CorsRule
 from dynafs.errors import RequestInvalid
-from dynafs.files.cors import AGE_S_MAX, RULES_MAX, Cors, CorsRule
 from dynafs.http.s3.documents import Content, Element
 from dynafs.http.s3.errors import S3Error
 

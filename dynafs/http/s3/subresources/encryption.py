@@ -5,12 +5,12 @@ from typing import NamedTuple
 
 from aiohttp import web
 
-from dynafs.catalog import blocked_encryption
 from dynafs.errors import NotSafe
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.documents import Element
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.sse import AES256, store_encryption
+from dynafs.objects.catalog import blocked_encryption
 from dynafs.services import Services
 
 _ROOT = "ServerSideEncryptionConfiguration"

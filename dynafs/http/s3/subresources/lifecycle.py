@@ -3,8 +3,8 @@
 import msgspec
 from aiohttp import web
 
-from dynafs.files import FileName, Version
-from dynafs.files.lifecycle import SETTING, Lifecycle
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.lifecycle import SETTING, Lifecycle
 from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error

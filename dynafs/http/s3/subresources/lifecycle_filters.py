@@ -5,9 +5,9 @@ from enum import StrEnum
 
 import msgspec
 
+from dynafs.core.files.lifecycle import SIZE_BYTES_MAX, FileFilter, SizeOver, SizeUnder
+from dynafs.core.files.tags import FILE_TAGS_MAX, encoded_tags
 from dynafs.errors import RequestInvalid
-from dynafs.files.lifecycle import SIZE_BYTES_MAX, FileFilter, SizeOver, SizeUnder
-from dynafs.files.tags import FILE_TAGS_MAX, encoded_tags
 from dynafs.http.s3.documents import Content, Element
 from dynafs.http.s3.errors import S3Error
 

@@ -7,8 +7,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from dynafs.errors import RequestInvalid
-from dynafs.files.lifecycle import (
+from dynafs.core.files.lifecycle import (
     KEPT_VERSIONS_MAX,
     RULE_ID_SIZE_MAX,
     RULES_MAX,
@@ -20,6 +19,7 @@ from dynafs.files.lifecycle import (
     LifecycleRule,
     free_id,
 )
+from dynafs.errors import RequestInvalid
 from dynafs.http.responses import http_date
 from dynafs.http.s3.documents import Content, Element
 from dynafs.http.s3.errors import S3Error

@@ -4,10 +4,10 @@ import re
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
-from dynafs.access import Action
-from dynafs.files import FileName
-from dynafs.files.history.locks import NO_LOCK, Lock, Retention
-from dynafs.files.versioning import DefaultRetention, RetentionMode
+from dynafs.core.access import Action
+from dynafs.core.files import FileName
+from dynafs.core.files.history.locks import NO_LOCK, Lock, Retention
+from dynafs.core.files.versioning import DefaultRetention, RetentionMode
 from dynafs.http.access.permissions import Access
 from dynafs.http.fields import Headers
 from dynafs.http.s3.documents import Element

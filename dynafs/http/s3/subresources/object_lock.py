@@ -2,10 +2,10 @@
 
 from aiohttp import web
 
-from dynafs.access import Action
+from dynafs.core.access import Action
+from dynafs.core.files.history.changes import SetLegalHold, SetRetention
+from dynafs.core.files.history.locks import Lock
 from dynafs.errors import LockNotEnabled
-from dynafs.files.history.changes import SetLegalHold, SetRetention
-from dynafs.files.history.locks import Lock
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.access.conditions import (
     lock_facts,

@@ -10,18 +10,18 @@ from typing import NoReturn
 import msgspec
 from aiohttp import web
 
-from dynafs.access import BucketRight, Right
-from dynafs.access.policy import parse_policy
-from dynafs.access.policy.bucket_rules import policy_text
-from dynafs.access.policy.visitors import opens_files
-from dynafs.access.rights import given_by
-from dynafs.catalog.policies import policy_etag
+from dynafs.core.access import BucketRight, Right
+from dynafs.core.access.policy import parse_policy
+from dynafs.core.access.policy.bucket_rules import policy_text
+from dynafs.core.access.policy.visitors import opens_files
+from dynafs.core.access.rights import given_by
+from dynafs.core.files.acl_controls import LEGACY_POLICY
 from dynafs.errors import NotSafe, RingUndecided
-from dynafs.files.acl_controls import LEGACY_POLICY
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
+from dynafs.objects.catalog.policies import policy_etag
 from dynafs.services import Services
 
 GET = "s3:GetObject"

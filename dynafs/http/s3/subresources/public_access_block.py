@@ -10,9 +10,9 @@ from typing import get_args
 import msgspec
 from aiohttp import web
 
-from dynafs.access import BucketRight
+from dynafs.core.access import BucketRight
+from dynafs.core.files.acl_controls import SWITCHES, AclSwitch, PolicySwitch, switches_of
 from dynafs.errors import PublicAccessBlocked
-from dynafs.files.acl_controls import SWITCHES, AclSwitch, PolicySwitch, switches_of
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response

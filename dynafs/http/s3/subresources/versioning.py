@@ -2,9 +2,9 @@
 
 from aiohttp import web
 
-from dynafs.access.policy.bucket_rules import rules_of
 from dynafs.api.headers import FILE_ACLS
-from dynafs.files.versioning import VersioningMode, versioning_of
+from dynafs.core.access.policy.bucket_rules import rules_of
+from dynafs.core.files.versioning import VersioningMode, versioning_of
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error

@@ -7,16 +7,16 @@ import msgspec
 from aiohttp import web
 
 from dynafs.api.choices import choices_hint
-from dynafs.catalog.bucket_settings import stored_setting
-from dynafs.files.version import REDIRECT_FIELD
-from dynafs.files.website import SETTING, Website, check_location, website_of
+from dynafs.core.files.version import REDIRECT_FIELD
+from dynafs.core.files.website import SETTING, Website, check_location, website_of
+from dynafs.core.wire import features
 from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.fields import Headers
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.documents import Element
 from dynafs.http.s3.errors import S3Error
+from dynafs.objects.catalog.bucket_settings import stored_setting
 from dynafs.services import Services
-from dynafs.wire import features
 
 #: {(element, its child): field}
 _Names = Mapping[tuple[str, str], str]

@@ -1,0 +1,55 @@
+"""Keeps the import paths of 1.0.0 working: `dynafs.storage.store` is the very module `dynafs.local.storage.store`."""
+
+import importlib
+import sys
+from collections.abc import Sequence
+from importlib.machinery import ModuleSpec
+from importlib.util import find_spec
+from types import ModuleType
+
+#: {group: the packages that lay directly in `dynafs/`}
+MOVED = {
+    "core": ("ring", "causality", "files", "quorum", "wire", "access"),
+    "local": ("ports", "threads", "observe", "storage", "certificates", "peers"),
+    "cluster": ("timing", "membership", "jobs", "admission", "replica", "coordinator"),
+    "objects": ("catalog", "events", "contents", "multipart", "gateway", "auditing", "listening"),
+}
+#: {former name of a package or module: its present name}
+ALIASES = {f"dynafs.{name}": f"dynafs.{group}.{name}" for group, names in MOVED.items() for name in names}
+
+
+def present_name(name: str) -> str:
+    """Return the name that a module has now, which may be the same."""
+    if name in ALIASES:
+        return ALIASES[name]
+    package, _, last = name.rpartition(".")
+    return f"{present_name(package)}.{last}" if package else name
+
+
+class AliasImporter:
+    """Finds and loads former names. It must be the first finder, or a submodule would be loaded a second time."""
+
+    def find_spec(
+        self, name: str, _path: Sequence[str] | None = None, _target: ModuleType | None = None
+    ) -> ModuleSpec | None:
+        """Return the spec of a former name, None for any other."""
+        present = present_name(name)
+        if present == name or (found := find_spec(present)) is None:
+            return None
+        spec = ModuleSpec(name, self, origin=found.origin)  # type: ignore[arg-type]  # importlib.abc is slow to import
+        spec.submodule_search_locations = found.submodule_search_locations
+        return spec
+
+    def create_module(self, _spec: ModuleSpec) -> None:
+        """Let Python make a placeholder. It would overwrite the `__spec__` of the real module."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        """Replace the placeholder, since an import returns whatever `sys.modules` has afterwards."""
+        sys.modules[module.__name__] = importlib.import_module(present_name(module.__name__))
+
+
+def former_package(name: str) -> ModuleType:
+    """Return a package that was an attribute of `dynafs` once any module had imported it. Raises AttributeError."""
+    if f"dynafs.{name}" not in ALIASES:
+        raise AttributeError(f"module 'dynafs' has no attribute {name!r}")
+    return importlib.import_module(f"dynafs.{name}")

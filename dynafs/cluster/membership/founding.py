@@ -1,0 +1,49 @@
+"""Decides when a node with an empty disk may conclude that the cluster is new, without hearing from every member.
+
+A majority of empty nodes is either a new cluster or an old one that lost most of its disks. Only the remaining members
+can tell the two apart, so each of them gets time to connect, and one that is reachable is never skipped.
+"""
+
+from collections.abc import Collection
+
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.ring_register import RingRegister
+from dynafs.config import Settings
+
+
+class Founding:
+    """Decides whether one empty node may start to serve while some members are absent."""
+
+    def __init__(self, cluster: Cluster, register: RingRegister, settings: Settings) -> None:
+        self._cluster = cluster
+        self._register = register
+        self._needs_all = settings.cluster.founding_quorum == "all"
+        # Long enough for one failed attempt to connect, and its retry.
+        self._grace_s = settings.timeouts.connect_s + settings.timeouts.reconnect_max_s
+        self._grace_until_s: float | None = None
+
+    @property
+    def has_unknown_peers(self) -> bool:
+        """Whether this node is alone in its ring, but a peer with a newer ring has refused its key."""
+        return not self._cluster.others and self._register.refusal is not None
+
+    def is_allowed(self, answered: Collection[str]) -> bool:
+        """Return whether the node may start without the absent members.
+
+        The grace period for them begins with the first call that finds no other obstacle.
+
+        answered: the peers that have replied and know of no earlier disk of this node.
+        """
+        cluster = self._cluster
+        absent = [node for node in cluster.others if node not in answered]
+        if not absent:
+            return True
+        lacks_majority = 2 * len(absent) > len(cluster.others)
+        if lacks_majority or (self._needs_all and cluster.is_member):
+            return False
+        # A peer that refuses this node, or that is connected, may have the data.
+        if self._register.refusal is not None or any(map(cluster.is_up, absent)):
+            return False
+        if self._grace_until_s is None:
+            self._grace_until_s = cluster.loop.time() + self._grace_s
+        return cluster.loop.time() >= self._grace_until_s

@@ -1,0 +1,36 @@
+"""Access: which requests a key allows.
+
+Problem: one shared token lets every client read, write, delete and operate. Clients need keys with rights of their own,
+that expire and can be revoked, and links to single files for clients without a key.
+
+Rule: every request is an action (`actions.Action`) that needs one right (`rights.Right`) or a `policy` that allows it.
+A key's secret is kept sealed, not hashed, because signatures are computed with it (signed URLs here, SigV4 of S3
+clients).
+
+Alternatives: hashed secrets cannot verify signatures. Tokens that carry their rights (JWT) cannot be revoked before
+they expire.
+
+Tested by examples and properties in tests/access.
+"""
+
+from dynafs.core.access.actions import Action
+from dynafs.core.access.credential import Credential, read_credential
+from dynafs.core.access.key import ANONYMOUS_ID, AccessKey, check_key_id, check_secret
+from dynafs.core.access.rights import BucketRight, ClusterRight, Right
+from dynafs.core.access.signed_url import SIGNATURE_FIELDS, SignedUrlClaims, sign_url
+
+__all__ = [
+    "ANONYMOUS_ID",
+    "SIGNATURE_FIELDS",
+    "AccessKey",
+    "Action",
+    "BucketRight",
+    "ClusterRight",
+    "Credential",
+    "Right",
+    "SignedUrlClaims",
+    "check_key_id",
+    "check_secret",
+    "read_credential",
+    "sign_url",
+]

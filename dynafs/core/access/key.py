@@ -1,0 +1,225 @@
+"""Access keys: the replicated record of one, and what it allows."""
+
+import re
+from typing import Self
+
+import msgspec
+
+from dynafs.core.access.policy.key_policies import key_policy_text
+from dynafs.core.access.policy.parser import stored_policy
+from dynafs.core.access.policy.statements import Policy
+from dynafs.core.access.provider import Provider, Trust
+from dynafs.core.access.rights import (
+    ALLOWED_BY,
+    BUCKET_RIGHTS,
+    CLUSTER_RIGHTS,
+    FOLDER_RIGHTS,
+    BucketRight,
+    ClusterRight,
+    Right,
+    given_by,
+)
+from dynafs.core.files.name import FileName
+from dynafs.errors import PolicyInvalid, RequestInvalid
+
+#: Its grants hold for requests without a credential: a bucket that it may read is public.
+ANONYMOUS_ID = "anonymous"
+#: The key that a new cluster makes for itself, with all rights.
+FIRST_KEY_ID = "admin"
+FIRST_KEY_NAME = "first key"
+ID_PATTERN = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9_.@+-]{2,127}")
+#: Of the key of a `status --probe`: its start on the cluster's clock, its machine and its process, in hexadecimal.
+PROBE_ID_PATTERN = re.compile(r"dynafs-probe-([0-9a-f]{1,10})-([0-9a-f]{8})-([0-9a-f]{1,7})-[0-9a-f]{6}")
+#: After this time, that key expires, and any machine takes its probe for dead.
+PROBE_LIFETIME_S = 3600
+#: A bucket, or the beginning of bucket names followed by `*`.
+SCOPE_PATTERN = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}\*?|\*")
+#: As in MinIO, so that clients can keep the secrets that they have.
+SECRET_PATTERN = re.compile(r"[!-~][ -~]{6,126}[!-~]")
+#: A shorter secret can be guessed offline, from one signed request.
+STRONG_SECRET_SIZE_MIN = 16
+#: Random bytes of a generated secret: 40 characters, as S3 clients expect them.
+SECRET_SIZE_BYTES = 30
+#: The expiry of a disabled key: over by any clock. Another expiry enables the key again.
+DISABLED_UNIX_MS = 86_400_000
+GRANTS_MAX = 1000
+#: Of all scopes of a key: folder names make it no larger than bucket names can.
+SCOPES_SIZE_BYTES_MAX = 64 * GRANTS_MAX
+NAME_SIZE_MAX = 100
+
+
+def check_secret(secret: str) -> str:
+    """Return a secret that a user has chosen. Raises RequestInvalid."""
+    if not SECRET_PATTERN.fullmatch(secret):
+        raise RequestInvalid("secret", "use 8 to 128 printable ASCII characters, without spaces at the ends")
+    return secret
+
+
+def weak_secret_warning(secret: str) -> str:
+    """Return the warning for a valid secret, empty if it needs none."""
+    if len(secret.replace(" ", "")) >= STRONG_SECRET_SIZE_MIN:
+        return ""
+    return f"a secret of fewer than {STRONG_SECRET_SIZE_MIN} characters is easier to guess; replace it when you can"
+
+
+def check_key_id(key_id: str) -> str:
+    """Return the key id; raise RequestInvalid unless it is 3 to 128 of A-Z a-z 0-9 _ - and, after the first, . @ +."""
+    if not ID_PATTERN.fullmatch(key_id):
+        raise RequestInvalid("id", "a key id has 3 to 128 letters, digits, '_' or '-', and after the first also '.@+'")
+    return key_id
+
+
+class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The record of one access key.
+
+    sealed_secret: the secret as `SecretSealer` has encrypted it, or empty for the anonymous key.
+    expires_unix_ms: when the key expires, or 0 for never.
+    grants: the key's rights in each scope, which is a bucket, a "prefix*" or a "bucket/folder/".
+    policy: the text of its policy, or empty if it has none.
+    username: its name in policies, if that is not its id.
+    expects_deny: whether the next version of this record may have a Deny.
+    trust, provider: set if the record is a role or an OpenID Connect provider, respectively. These cannot sign
+        requests, but are parents of sessions.
+    revoked: when each of a provider's users was revoked, in Unix milliseconds, by the digest of the user's name.
+    """
+
+    id: str
+    name: str = ""
+    sealed_secret: bytes = b""
+    created_unix_ms: int = 0
+    expires_unix_ms: int = 0
+    grants: dict[str, tuple[BucketRight, ...]] = {}
+    rights: tuple[ClusterRight, ...] = ()
+    policy: str = ""
+    username: str = ""
+    expects_deny: bool = False
+    trust: Trust | None = None
+    provider: Provider | None = None
+    revoked: dict[bytes, int] = {}
+
+    @property
+    def parsed_policy(self) -> Policy | None:
+        """Its policy, if it has one."""
+        return stored_policy(self.policy) if self.policy else None
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The names by which its own policy may refer to it. Bucket policies ignore `name`, which is not unique."""
+        return self.id, self.username, self.name
+
+    @property
+    def is_anonymous(self) -> bool:
+        """Whether this is the key of requests without a credential. It never has rights in the cluster."""
+        return self.id == ANONYMOUS_ID
+
+    def is_expired(self, now_ms: int) -> bool:
+        """Return whether the key ended at or before this time."""
+        return 0 < self.expires_unix_ms <= now_ms
+
+    def allows(self, right: Right, bucket: str = "", path: str | None = None) -> bool:
+        """Return whether the key grants what a route needs. See `granting` for `bucket` and `path`."""
+        if right in (Right.OPEN, Right.ANY):
+            return True
+        allowing = ALLOWED_BY[right]
+        if right in (Right.INSPECT, Right.OPERATE):
+            return not self.is_anonymous and not allowing.isdisjoint(self.rights)
+        return self.granting(right, bucket, path) is not None
+
+    def granting(self, right: Right, bucket: str, path: str | None = None) -> str | None:
+        """Return the scope of a grant that gives a right in a bucket, if there is one.
+
+        path: the path of a file, or the prefix of a listing. Without it, grants for folders do not count.
+        """
+        allowing = ALLOWED_BY.get(right, frozenset())
+        for scope, rights in self.grants.items():
+            if covers(scope, bucket, path) and not allowing.isdisjoint(rights):
+                return scope
+        return None
+
+    def folders_in(self, bucket: str) -> dict[str, frozenset[Right]]:
+        """Return {folder with its slash: rights} for the folders of a bucket that have a grant of their own."""
+        start = f"{bucket}/"
+        return {scope[len(start) :]: given_by(held) for scope, held in self.grants.items() if scope.startswith(start)}
+
+    def rights_in(self, bucket: str) -> frozenset[Right]:
+        """Return the rights that the key has in a bucket, by its name or by a prefix of it."""
+        return given_by(right for scope, rights in self.grants.items() if covers(scope, bucket) for right in rights)
+
+    def with_grant(self, scope: str, rights: tuple[BucketRight, ...]) -> Self:
+        """Return the key after `rights` are added to what it may do in a bucket, prefix* or folder."""
+        scope = normal_scope(scope)
+        if "/" in scope and not set(rights).issubset(FOLDER_RIGHTS):
+            raise RequestInvalid("rights", f"in a folder, use some of {', '.join(FOLDER_RIGHTS)}")
+        held = {*self.grants.get(scope, ()), *rights}
+        return self._changed(scope, held)
+
+    def without_grant(self, scope: str, rights: tuple[BucketRight, ...]) -> Self:
+        """Return the key after `rights` are taken from a bucket, prefix* or folder."""
+        scope = normal_scope(scope)
+        held = set(self.grants.get(scope, ())).difference(rights)
+        return self._changed(scope, held)
+
+    def with_username(self, username: str) -> Self:
+        """Return the key with this name in policies; empty for its id. Raises RequestInvalid."""
+        if username and self.is_anonymous:
+            raise RequestInvalid("username", "requests without a key have none")
+        if username in (ANONYMOUS_ID, ROOT_KEY.id) or (username and not ID_PATTERN.fullmatch(username)):
+            raise RequestInvalid("username", "use a name that could be the id of a key")
+        return msgspec.structs.replace(self, username=username)
+
+    def with_rights(self, rights: tuple[ClusterRight, ...]) -> Self:
+        """Return the key after `rights` are added to what it may do in the cluster."""
+        if self.is_anonymous:
+            raise RequestInvalid(
+                "rights", "requests without a key get no permissions in the cluster; name a bucket, or make a key"
+            )
+        held = {*self.rights, *rights}
+        return msgspec.structs.replace(self, rights=tuple(right for right in CLUSTER_RIGHTS if right in held))
+
+    def without_rights(self, rights: tuple[ClusterRight, ...]) -> Self:
+        """Return the key after `rights` are taken from what it may do in the cluster."""
+        return msgspec.structs.replace(self, rights=tuple(right for right in self.rights if right not in rights))
+
+    def with_policy(self, document: str) -> Self:
+        """Return the key with this policy, or with none if it is empty. Raises PolicyInvalid."""
+        if document and self.is_anonymous:
+            raise PolicyInvalid('requests without a key have no policy; use "Principal": "*" in that of the bucket')
+        return msgspec.structs.replace(self, policy=document and key_policy_text(document, self.names))
+
+    def _changed(self, scope: str, held: set[BucketRight]) -> Self:
+        grants = {one: rights for one, rights in self.grants.items() if one != scope}
+        if held:
+            grants[scope] = tuple(right for right in BUCKET_RIGHTS if right in held)
+        if len(grants) > GRANTS_MAX:
+            raise RequestInvalid("grants", f"a key has at most {GRANTS_MAX} grants; use prefix* for many buckets")
+        if len("".join(grants).encode()) > SCOPES_SIZE_BYTES_MAX:
+            raise RequestInvalid("grants", f"the names in a key's grants take at most {SCOPES_SIZE_BYTES_MAX} bytes")
+        return msgspec.structs.replace(self, grants=grants)
+
+
+#: The key of `http.token`, and of every client of a node that has none. No stored key can have its id.
+ROOT_KEY = AccessKey(id="token", grants={"*": ("admin",)}, rights=("operate",))
+
+
+def normal_scope(scope: str) -> str:
+    """Return a scope as it is stored. Raises RequestInvalid.
+
+    A folder always ends with a slash: so `a` does not cover `ab/`, and nodes that know no folders ignore it.
+    """
+    bucket, _, folder = scope.partition("/")
+    if not SCOPE_PATTERN.fullmatch(bucket) or (folder and bucket.endswith("*")):
+        raise RequestInvalid("bucket", "name a bucket, BUCKET/FOLDER, or the beginning of bucket names followed by '*'")
+    return str(FileName.parse(bucket, folder.removesuffix("/") + "/")) if folder else bucket
+
+
+def covers(scope: str, bucket: str, path: str | None = None) -> bool:
+    """Return whether a grant's scope includes a whole bucket, or this path in it."""
+    if scope.endswith("/"):
+        name, _, folder = scope.partition("/")
+        return name == bucket and path is not None and path.startswith(folder)
+    return bucket.startswith(scope[:-1]) if scope.endswith("*") else scope == bucket
+
+
+def new_anonymous_key(now_ms: int) -> AccessKey:
+    """Return the key of requests without a credential, before it has any grant."""
+    return AccessKey(id=ANONYMOUS_ID, name="requests without a key", created_unix_ms=now_ms)

@@ -1,0 +1,66 @@
+"""What a bucket's settings say about access."""
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+import msgspec
+
+from dynafs.core.access.policy.parser import stored_policy
+from dynafs.core.access.policy.statements import Policy
+from dynafs.core.files import acls
+from dynafs.core.files.acl_controls import switches_of
+
+#: The bucket's setting with the text of its policy, as a JSON string.
+POLICY = "access_policy"
+
+
+class BucketRules(NamedTuple):
+    """The policy and the ACL settings of a bucket.
+
+    is_restricted: whether RestrictPublicBuckets is on.
+    file_acls: how the bucket treats the ACLs of files, or None if they were never turned on.
+    """
+
+    policy: Policy | None = None
+    is_restricted: bool = False
+    file_acls: acls.AclMode | None = None
+    acl_block: acls.AclBlock = ""
+
+    @property
+    def follows_acls(self) -> bool:
+        """Whether the ACLs of files count."""
+        return self.file_acls not in (None, "off")
+
+    @property
+    def has_public_files(self) -> bool:
+        """Whether `public-read` opens a file."""
+        return self.file_acls == "on" and not self.acl_block
+
+    @property
+    def is_public(self) -> bool:
+        """Whether the policy has a public statement that is in effect."""
+        return self.policy is not None and self.policy.is_public and not self.is_restricted
+
+    @property
+    def has_deny(self) -> bool:
+        """Whether the policy can overrule a grant."""
+        return self.policy is not None and self.policy.has_deny
+
+
+NO_RULES = BucketRules()
+
+
+def policy_text(settings: Mapping[str, str], name: str = POLICY) -> str:
+    """Return a bucket's policy as it was given, empty if it has none."""
+    return msgspec.json.decode(settings.get(name, '""'), type=str)
+
+
+def rules_of(bucket: str, settings: Mapping[str, str]) -> BucketRules:
+    """Return the rules in a bucket's settings."""
+    rules = NO_RULES
+    if POLICY in settings:
+        policy = stored_policy(policy_text(settings), bucket)
+        rules = BucketRules(policy, "RestrictPublicBuckets" in switches_of(settings))
+    if acls.SETTING in settings:
+        rules = rules._replace(file_acls=acls.mode_of(settings), acl_block=acls.block_of(settings))
+    return rules

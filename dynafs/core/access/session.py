@@ -1,0 +1,170 @@
+"""Sessions: temporary credentials with at most the rights of their parent keys.
+
+Rule: a session is stored nowhere. Its token names its parents, and every request looks them up, so whatever a parent
+loses, its sessions lose. The token is bound to each parent's sealed secret, which has a random nonce: a new secret, a
+new key of the same id, or just sealing the secret again ends all sessions, without comparing clocks.
+
+Alternatives: a record for each session makes issuing a replicated write, and needs a job that removes them.
+"""
+
+from collections.abc import Sequence
+from hashlib import sha256
+from urllib.parse import quote
+
+import msgspec
+
+from dynafs.core.access.actions import Action
+from dynafs.core.access.key import AccessKey
+from dynafs.core.access.policy.parser import session_policy
+from dynafs.core.access.policy.statements import Policy
+from dynafs.core.access.provider import PROVIDER_PREFIX
+from dynafs.core.access.rights import BucketRight, Right
+
+#: No stored key has a tilde in its id, and URLs need not escape it.
+ID_PREFIX = "TMP~"
+DURATION_S_MIN = 900
+DURATION_S_DEFAULT = 3600
+DURATION_S_MAX = 12 * 3600
+
+
+class Terms(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The terms under which a session is issued.
+
+    policy: a policy that narrows the rights of the parents.
+    name: a label for logs.
+    subject: identifies the user of a web identity, whose parents are roles. Without it, the session acts as its one
+        parent.
+    claims: that user's claims, for use in policies.
+    role: if set, the only role that gives rights. The user's other roles remain parents, so that asking for one role
+        does not escape a Deny in another.
+    """
+
+    expires_unix_ms: int
+    policy: str = ""
+    name: str = ""
+    subject: str = ""
+    claims: dict[str, tuple[str, ...]] = {}
+    role: str = ""
+
+
+class Session(msgspec.Struct, frozen=True, array_like=True):
+    """The contents of a session token.
+
+    binding: a digest of what must stay the same in the parents; see `binding_of`.
+    """
+
+    id: str
+    parents: tuple[str, ...]
+    binding: bytes
+    issued_unix_ms: int
+    terms: Terms
+
+    @property
+    def granting(self) -> tuple[str, ...]:
+        """The parents whose rights it has."""
+        if self.terms.role:
+            return (self.terms.role,)
+        return tuple(one for one in self.parents if not one.startswith(PROVIDER_PREFIX))
+
+
+class SessionKey(AccessKey, frozen=True, kw_only=True):
+    """A session with the union of its parents' current rights. It is never stored.
+
+    id: the parent's id, or `sso:SUBJECT`. Bucket ownership and rate limits go by this id.
+    limit: the session policy.
+    principals: the names of the granting parents in bucket policies.
+    denied_as: the names of all parents, by which a Deny applies to the session.
+    readable: the prefixes of BUCKET/PATH under which `limit` always lets it get objects.
+    owner_name: the parent's name, or the user of a web identity. Unlike `name`, a key's holder cannot choose it.
+    """
+
+    session: Session
+    token: str
+    limit: Policy | None
+    inherited: Policy | None
+    principals: tuple[str, ...]
+    denied_as: tuple[str, ...]
+    readable: tuple[str, ...]
+    owner_name: str = ""
+
+    @property
+    def parsed_policy(self) -> Policy | None:
+        """The statements of the granting parents, and every Deny of the others."""
+        return self.inherited
+
+
+def limit_of(key: AccessKey) -> Policy | None:
+    """Return the session policy, if this is a session with one."""
+    return key.limit if isinstance(key, SessionKey) else None
+
+
+def is_owner(key: AccessKey, bucket: str, maker: str) -> bool:
+    """Return whether a key has all rights in a bucket because it has created it.
+
+    A web identity also needs a role with `create`. Unlike a key, it cannot be permanently revoked, and it must not
+    exceed its roles.
+    """
+    if maker != key.id:
+        return False
+    return not (isinstance(key, SessionKey) and key.session.terms.subject) or key.allows(Right.CREATE, bucket)
+
+
+def binding_of(parents: Sequence[AccessKey]) -> bytes:
+    """Return a digest of what must stay the same for sessions of these keys to go on."""
+    return sha256(msgspec.msgpack.encode([(one.created_unix_ms, one.sealed_secret) for one in parents])).digest()[:16]
+
+
+def session_key(session: Session, token: str, parents: Sequence[AccessKey]) -> SessionKey:
+    """Return the key of a session. Raises PolicyInvalid."""
+    granting = [one for one in parents if one.id in session.granting]
+    terms = session.terms
+    first = granting[0]
+    assert terms.subject or len(parents) == 1
+    grants: dict[str, tuple[BucketRight, ...]] = first.grants
+    for parent in granting[1:]:
+        grants = grants | {at: tuple(sorted({*grants.get(at, ()), *held})) for at, held in parent.grants.items()}
+    inherited = _joined([policy for one in parents if (policy := _inherited(session, one))])
+    limit = session_policy(terms.policy) if terms.policy else None
+    return SessionKey(
+        id=f"sso:{quote(terms.subject, safe=':@')}" if terms.subject else first.id,
+        name=terms.name or first.name,
+        owner_name=terms.name if terms.subject else first.name,
+        username="" if terms.subject else first.username,
+        created_unix_ms=session.issued_unix_ms,
+        expires_unix_ms=min([terms.expires_unix_ms, *(one.expires_unix_ms for one in parents if one.expires_unix_ms)]),
+        grants=grants,
+        # Policies have no names for the actions of the cluster, so a session policy allows none.
+        rights=() if terms.policy else tuple(sorted({right for one in granting for right in one.rights})),
+        policy=inherited.text if inherited else "",
+        session=session,
+        token=token,
+        limit=limit,
+        readable=_readable(limit),
+        inherited=inherited,
+        principals=_names(granting),
+        denied_as=_names(parents),
+    )
+
+
+def _names(keys: Sequence[AccessKey]) -> tuple[str, ...]:
+    return tuple(name for one in keys for name in (one.id, one.username) if name)
+
+
+def _inherited(session: Session, parent: AccessKey) -> Policy | None:
+    policy = parent.parsed_policy
+    if policy is None or parent.id in session.granting:
+        return policy
+    return Policy(policy.text, [one for one in policy.statements if one.is_deny]) if policy.has_deny else None
+
+
+def _readable(limit: Policy | None) -> tuple[str, ...]:
+    if limit is None or Action.GET_FILE in limit.denies:
+        return ()
+    plain = [one for one in limit.allows.get(Action.GET_FILE, ()) if not (one.conditions or one.excludes_resources)]
+    return tuple(pattern.head for one in plain for pattern in one.resources("").all if pattern.is_prefix)
+
+
+def _joined(policies: Sequence[Policy]) -> Policy | None:
+    if len(policies) < 2:
+        return policies[0] if policies else None
+    return Policy("\n".join(one.text for one in policies), [each for one in policies for each in one.statements])

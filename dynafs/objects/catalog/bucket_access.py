@@ -1,0 +1,33 @@
+"""What an access key may do in a bucket besides what it was granted: what everyone may, and all in a bucket that it has
+made.
+
+So keys with the right `create` share a cluster without seeing each other's buckets. The maker is kept in the bucket's
+record: ownership begins and ends with the bucket, at all nodes at once.
+"""
+
+from dynafs.core.access import ANONYMOUS_ID, AccessKey
+from dynafs.local.ports import Clock
+from dynafs.objects.catalog.access_keys import AccessKeys
+from dynafs.objects.catalog.buckets import Buckets
+
+
+class BucketAccess:
+    """Looks up the rights that keys have besides their grants."""
+
+    def __init__(self, keys: AccessKeys, buckets: Buckets, clock: Clock) -> None:
+        self._keys = keys
+        self._buckets = buckets
+        self._clock = clock
+
+    async def maker(self, bucket: str) -> str:
+        """Return the id of the key that made a bucket, empty if it was none. Raises NotFound, ReadQuorumLost."""
+        return await self._buckets.maker(bucket)
+
+    async def is_versioned(self, bucket: str) -> bool:
+        """Return whether versioning was ever enabled in a bucket. Raises NotFound, ReadQuorumLost."""
+        return (await self._buckets.versioning(bucket)).is_versioned
+
+    async def everyone(self) -> AccessKey | None:
+        """Return the anonymous key, unless it is missing or has expired. Raises ReadQuorumLost."""
+        known = await self._keys.find(ANONYMOUS_ID)
+        return None if known is None or known.key.is_expired(self._clock.wall_ms()) else known.key

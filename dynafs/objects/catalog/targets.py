@@ -1,0 +1,185 @@
+"""The cluster's targets of events: one replicated record, which nodes cache for `LIFETIME_S`.
+
+URLs and secrets are sealed like the secrets of access keys, and sealed again when the cluster secret changes. Earlier
+releases open a sealed path, but store it readable whenever they write its target.
+"""
+
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+
+import msgspec
+
+from dynafs.cluster.coordinator.commit import UNSTAMPED, Committer
+from dynafs.cluster.coordinator.records import ReplicatedRecords
+from dynafs.core.access.sealed_secret import NONCE_SIZE_BYTES, SecretSealer
+from dynafs.core.access.targets import TARGETS_MAX, Target, defined_target
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName, Version, VersionKind
+from dynafs.core.files.name import TARGETS_BUCKET
+from dynafs.core.files.version import UPLOAD_ID_SIZE_BYTES
+from dynafs.core.files.write_condition import IF_ABSENT, WriteCondition
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.core.wire import features
+from dynafs.errors import NotFound, OutcomeUnknown, Overloaded, PreconditionFailed, RequestInvalid
+from dynafs.local.ports import Clock
+from dynafs.objects.catalog.bucket_settings import ATTEMPTS_MAX, LIFETIME_S
+from dynafs.objects.catalog.upgrade_gate import UpgradeGate
+
+_KEY = FileName(TARGETS_BUCKET, "all").key
+
+
+class _Stored(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A target as it is stored in the record.
+
+    sealed: the whole URL and the secret, joined by a space and sealed. It is empty if nothing is secret.
+    """
+
+    shown_url: str
+    sealed: bytes = b""
+    gets_status: bool = False
+
+
+class StatusTargets(msgspec.Struct, frozen=True):
+    """The targets that receive the cluster's status, still sealed so that nodes can keep them.
+
+    stamp: the stamp of the record from which they were read.
+    """
+
+    stamp: Stamp = UNSTAMPED
+    stored: dict[str, _Stored] = {}
+
+
+class Targets:
+    """Reads, caches and changes targets."""
+
+    def __init__(
+        self,
+        records: ReplicatedRecords,
+        committer: Committer,
+        clock: Clock,
+        quorum: QuorumPolicy,
+        sealer: SecretSealer,
+        gate: UpgradeGate,
+    ) -> None:
+        self._records = records
+        self._committer = committer
+        self._clock = clock
+        self._quorum = quorum
+        self._sealer = sealer
+        self._gate = gate
+        self._cached: Mapping[str, Target] = {}
+        self._until_s = 0.0
+        #: runs after a change that may concern a target of the status
+        self.on_status_change: Callable[[], Awaitable[None]] | None = None
+
+    async def find(self, name: str) -> Target | None:
+        """Return a target, up to `LIFETIME_S` old. None is never cached: it is gone. Raises ReadQuorumLost."""
+        if name in self._cached and self._clock.monotonic_s() < self._until_s:
+            return self._cached[name]
+        return (await self._fetch()).get(name)
+
+    async def all(self) -> Mapping[str, Target]:
+        """Return all targets by name, past the cache. Raises ReadQuorumLost."""
+        # Older nodes reject the record's name.
+        return await self._fetch() if self._gate.is_enabled(features.EVENT_TARGETS) else {}
+
+    async def show(self, name: str) -> Target:
+        """Return a target, past the cache. Raises NotFound, ReadQuorumLost."""
+        if (target := (await self.all()).get(name)) is None:
+            raise NotFound("target", name)
+        return target
+
+    async def for_status(self) -> StatusTargets:
+        """Return the targets that get the status, past the cache. Raises ReadQuorumLost."""
+        stored, stamp, _ = await self._read()
+        return StatusTargets(stamp, {name: stored[name] for name in sorted(stored) if stored[name].gets_status})
+
+    def opened(self, chosen: StatusTargets) -> list[Target]:
+        """Return kept targets with their secrets. This needs no other node."""
+        return [self._opened(name, one) for name, one in chosen.stored.items()]
+
+    async def put(self, name: str, url: str, secret: str | None = None, *, gets_status: bool | None = None) -> None:
+        """Create or change a target; see `defined_target`. Raises RequestInvalid, NotSafe, Overloaded, QuorumError."""
+
+        def change(stored: dict[str, _Stored]) -> None:
+            old = self._opened(name, stored[name]) if name in stored else None
+            if old is None and len(stored) >= TARGETS_MAX:
+                raise RequestInvalid("name", f"a cluster has at most {TARGETS_MAX} targets")
+            if (target := defined_target(name, url, secret, old, gets_status=gets_status)) != old:
+                stored[name] = self._sealed(target)
+
+        # A refused target must not rule out a downgrade.
+        defined_target(name, url, secret, (await self.all()).get(name))
+        if gets_status:
+            await self._gate.require(features.STATUS_TARGETS)
+        await self._gate.require(features.EVENT_TARGETS)
+        await self._change(change)
+
+    async def remove(self, name: str) -> None:
+        """Remove a target, whether or not rules use it. Raises NotFound, Overloaded, QuorumError."""
+        await self.show(name)
+        await self._change(lambda stored: stored.pop(name, None))
+
+    async def seal_again(self) -> None:
+        """Reseal the targets that were sealed with an earlier cluster secret, or left readable by an earlier release.
+
+        All members must already have the current secret.
+        Raises Overloaded, QuorumError.
+        """
+
+        def change(stored: dict[str, _Stored]) -> None:
+            for name, one in stored.items():
+                target = self._opened(name, one)
+                is_outdated = one.sealed and not self._sealer.is_current(_label(name), one.sealed)
+                if not target.is_unreadable and (is_outdated or one.shown_url != target.shown_url):
+                    stored[name] = self._sealed(target)
+
+        if self._gate.is_enabled(features.EVENT_TARGETS):
+            await self._change(change)
+
+    async def _fetch(self) -> Mapping[str, Target]:
+        began_s = self._clock.monotonic_s()
+        stored, _, _ = await self._read()
+        self._cached = {name: self._opened(name, stored[name]) for name in sorted(stored)}
+        self._until_s = began_s + LIFETIME_S
+        return self._cached
+
+    async def _read(self) -> tuple[dict[str, _Stored], Stamp, WriteCondition]:
+        newest = (await self._records.read(_KEY, self._quorum)).newest
+        if newest is None or newest.inline is None:
+            return {}, UNSTAMPED, IF_ABSENT
+        stored = msgspec.msgpack.decode(newest.inline, type=dict[str, _Stored])
+        return stored, newest.stamp, WriteCondition(if_match='""', upload_id=newest.upload_id)
+
+    async def _change(self, change: Callable[[dict[str, _Stored]], object]) -> None:
+        for _ in range(ATTEMPTS_MAX):
+            before, _, unchanged = await self._read()
+            after = dict(before)
+            change(after)
+            with suppress(PreconditionFailed, OutcomeUnknown):
+                if after != before:
+                    upload_id = self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
+                    draft = Version(UNSTAMPED, VersionKind.FILE, upload_id, inline=msgspec.msgpack.encode(after))
+                    await self._committer.commit_if(_KEY, draft, unchanged, self._quorum)
+                self._cached = {}
+                if self.on_status_change and any(one.gets_status for one in (*before.values(), *after.values())):
+                    await self.on_status_change()
+                return
+        raise Overloaded("too many clients change targets")
+
+    def _sealed(self, target: Target) -> _Stored:
+        if target.url == target.shown_url and not target.secret:
+            return _Stored(target.url, gets_status=target.gets_status)
+        text = f"{target.url} {target.secret}"
+        nonce = self._clock.random_bytes(NONCE_SIZE_BYTES)
+        return _Stored(target.shown_url, self._sealer.seal(_label(target.name), text, nonce), target.gets_status)
+
+    def _opened(self, name: str, stored: _Stored) -> Target:
+        text = self._sealer.open(_label(name), stored.sealed) if stored.sealed else stored.shown_url
+        url, _, secret = (text or stored.shown_url).partition(" ")
+        return Target(name, url, secret, is_unreadable=text is None, gets_status=stored.gets_status)
+
+
+def _label(name: str) -> str:
+    """Return what a sealed secret is bound to. No access key has such an id."""
+    return f"target\0{name}"

@@ -1,0 +1,54 @@
+"""Downloads of encrypted files: each range is widened to whole blocks, decrypted and trimmed."""
+
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing
+
+from dynafs.cluster.admission.reservation import Client
+from dynafs.cluster.coordinator.prefetch import Prefetcher
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.file_key import FileKey, RangeDecryptor
+from dynafs.core.files.layout import SLICE_SIZE_BYTES
+from dynafs.core.wire.buffers import uncleared_buffer
+from dynafs.local.threads.pool import compute
+from dynafs.objects.contents.download import ChunkSource, Download, Piece, SendCached
+from dynafs.objects.contents.lookahead import Lookahead
+
+
+class DecryptingDownload(Download):
+    """Yields only bytes of blocks that were authenticated. It holds one plain slice beside what it has reserved."""
+
+    def __init__(
+        self,
+        source: ChunkSource,
+        name: FileName,
+        version: Version,
+        ranges: Sequence[tuple[int, int]],
+        client: Client | None,
+        prefetcher: Prefetcher | None,
+        key: FileKey,
+    ) -> None:
+        stored = [key.envelope.stored_range(*one) for one in ranges]
+        super().__init__(source, name, version.as_stored, stored, client, prefetcher)
+        self._decryptors = [RangeDecryptor(key, start, stop, uncleared_buffer) for start, stop in ranges]
+        self._plain_version = version
+        self._key = key
+
+    def paced_lookahead(self, start: int, stop: int) -> Lookahead | None:
+        """See `Download.paced_lookahead`."""
+        return super().paced_lookahead(*self._key.envelope.stored_range(start, stop))
+
+    def _of_ranges(self, ranges: Sequence[tuple[int, int]]) -> Download:
+        return DecryptingDownload(
+            self._source, self._name, self._plain_version, ranges, self._client, self._prefetcher, self._key
+        )
+
+    async def pieces(self, send_cached: SendCached | None = None) -> AsyncGenerator[Piece, None]:  # noqa: ARG002
+        """See `Download.pieces`. Stored blocks are never sent as they are. Also raises DecryptionFailed."""
+        async with aclosing(super().pieces()) as pieces:
+            async for number, stored in pieces:
+                for start in range(0, len(stored), SLICE_SIZE_BYTES):
+                    part = stored[start : start + SLICE_SIZE_BYTES]
+                    if plain := await compute(len(part), self._decryptors[number].feed, part):
+                        yield Piece(number, plain)
+            for decryptor in self._decryptors:
+                decryptor.finish()

@@ -1,0 +1,146 @@
+"""Uploads: store the body of a PUT and commit it as a version.
+
+This runs on the entry node, between the HTTP handler and `publish`. A small body is stored inline, in the object's
+record. A larger one is cut into chunks, which go to their owners first. Either way the result is a draft, a version
+that has no stamp yet.
+
+A seat is an upload's share of the node's buffer memory. A window limits the inline bytes in concurrent commits, so that
+they meet their deadline on a slow link. A pin tells garbage collection not to free the chunks early.
+"""
+
+from collections import defaultdict
+from collections.abc import AsyncIterator
+from contextlib import nullcontext
+from functools import partial
+
+from dynafs.cluster.admission.chunk_buffer import ChunkBuffer
+from dynafs.cluster.coordinator.commit import Committer
+from dynafs.cluster.coordinator.forwarding import Receipt
+from dynafs.cluster.jobs.tasks import note_failure
+from dynafs.core.files.version import UPLOAD_ID_SIZE_BYTES
+from dynafs.core.quorum import QuorumPolicy
+from dynafs.core.wire.segments import chunk_id_of
+from dynafs.objects.contents.chunker import Chunker, ChunkerServices, UploadPlan, size_mismatch
+from dynafs.objects.contents.encryption import BodyEncryptor
+from dynafs.objects.contents.inline_window import COUNTED_SIZE_BYTES_MIN, InlineWindow
+from dynafs.objects.contents.publish import Held, Publisher
+from dynafs.objects.contents.read_ahead import ReadAhead
+
+
+class Uploader:
+    """Receives the bodies of uploads. One per node.
+
+    inline_limit_bytes: bodies up to this size are stored in the record.
+    """
+
+    def __init__(
+        self, committer: Committer, publisher: Publisher, services: ChunkerServices, inline_commit_s: float
+    ) -> None:
+        """Create the uploader.
+
+        services: what each upload's chunker uses.
+        inline_commit_s: the duration of an inline commit that the windows aim for.
+        """
+        self._committer = committer
+        self._publisher = publisher
+        #: one for each quorum, so that writes which wait for every owner hold up no others
+        self._windows = defaultdict[QuorumPolicy, InlineWindow](partial(InlineWindow, inline_commit_s))
+        self._seats = services.seats
+        self._services = services
+        self.inline_limit_bytes = services.inline_limit_bytes
+
+    async def upload(self, plan: UploadPlan, source: AsyncIterator[bytes]) -> Receipt:
+        """Store the body and commit it as the object's newest version.
+
+        If this fails, nothing becomes visible, except that the version may appear after a cancellation,
+        OutcomeUnknown, or WriteQuorumLost with the outcome "unknown" (`forwarding.may_be_written`).
+
+        Raises BodyIncomplete, DigestMismatch, Overloaded, and what `Publisher.publish` raises.
+        """
+        target = plan.target
+        plaintext_bytes = plan.body.size_bytes
+        if plan.encryption is not None:
+            encryptor = BodyEncryptor(plan, plan.encryption, self._services.clock)
+            plan = encryptor.stored_plan(plan)
+            source = encryptor.blocks(source, self._seats)
+        size_bytes = plan.body.size_bytes
+        if size_bytes is not None and size_bytes <= self._services.inline_limit_bytes:
+            return await self._upload_small(plan, size_bytes, source)
+        await self._publisher.precheck(target, plaintext_bytes or 0)
+        with self._seats.open(plan.buffer_bytes(), plan.body.client) as seat:
+            context = None
+            if target.condition is None:
+                context = self._committer.begin_context(target.name.key, target.policy)
+            chunker = Chunker(self._services, plan, seat)
+            pieces = ReadAhead(source, plan.body, self._services.spool)
+            pin = self._services.pins.hold(chunker.upload_id)
+            try:
+                async with chunker, pieces:
+                    async for piece in pieces:
+                        await chunker.feed(piece)
+                        del piece  # the seat no longer counts it, and the client may pause now
+                    draft = await chunker.finish()
+            except BaseException:
+                chunker.abandon()
+                raise
+            else:
+                # A body of unknown size may have turned out to be small.
+                room = self._windows[target.policy].room_for(draft.size_bytes) if draft.inline else nullcontext()
+                async with room:
+                    chunks = Held(chunker.lease, chunker.abandon)
+                    return await self._publisher.publish(target, draft, chunks, context)
+            finally:
+                pin.release()
+                if context is not None:
+                    context.cancel()
+                    context.add_done_callback(note_failure)
+
+    async def _upload_small(self, plan: UploadPlan, size_bytes: int, source: AsyncIterator[bytes]) -> Receipt:
+        """Receive a small body of known size, and commit it inline.
+
+        It arrives almost at once, so reading the causal context meanwhile would save no time.
+        """
+        buffer = ChunkBuffer()
+        left_bytes = size_bytes
+        upload_id = self._services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
+        with self._seats.open(max(size_bytes, 1), plan.body.client) as seat:
+            async for piece in source:
+                if not seat.try_grow(len(piece)):
+                    await seat.grow(len(piece))
+                buffer.add(piece)
+                left_bytes -= len(piece)
+                if left_bytes < 0:
+                    break
+            if left_bytes:
+                raise size_mismatch(size_bytes - left_bytes, size_bytes)
+            return await self._commit_small(plan, upload_id, buffer.take())
+
+    async def store(self, plan: UploadPlan, body: bytes) -> Receipt:
+        """Commit a body that is in memory already, of at most `inline_limit_bytes`, as the newest version.
+
+        Raises DigestMismatch, Overloaded, and what `Publisher.publish` raises.
+        """
+        if plan.encryption is not None:
+            declared = plan.body._replace(size_bytes=len(body))
+            return await self.upload(plan._replace(body=declared), _in_one_piece(body))
+        upload_id = self._services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
+        with self._seats.open(max(len(body), 1), plan.body.client) as seat:
+            if not seat.try_grow(len(body)):
+                await seat.grow(len(body))
+            return await self._commit_small(plan, upload_id, body)
+
+    async def _commit_small(self, plan: UploadPlan, upload_id: bytes, body: bytes) -> Receipt:
+        """Verify the declared checksums of a body and commit it inline. Tiny bodies bypass the window."""
+        digests = plan.digests()
+        await digests.add(body)
+        await digests.check()
+        chunk_ids = [] if plan.body.has_md5_etag else [chunk_id_of(body)]  # they only make the ETag
+        draft = plan.draft(upload_id, len(body), chunk_ids, digests, inline=body)
+        if len(body) < COUNTED_SIZE_BYTES_MIN:
+            return await self._publisher.publish(plan.target, draft)
+        async with self._windows[plan.target.policy].room_for(len(body)):
+            return await self._publisher.publish(plan.target, draft)
+
+
+async def _in_one_piece(body: bytes) -> AsyncIterator[bytes]:
+    yield body

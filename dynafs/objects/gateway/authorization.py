@@ -1,0 +1,343 @@
+"""Decides whether a request is allowed, for all APIs.
+
+The rules are in the pure function `evaluate`. This module fetches its inputs, and reads only those that a request
+needs. Access can come from:
+
+- a grant, which gives an access key a right on a bucket or a prefix; those of the anonymous key apply to everyone;
+- an IAM-style policy of the key or of the bucket, in which a Deny overrides any Allow;
+- being the bucket's maker, the key that created it;
+- the ACL of an object ("file" in names).
+
+A session key is a temporary credential, which may have a policy that restricts it (its `limit`). A decision is
+UNMATCHED if nothing allows or denies the request, which is then refused.
+
+`BucketPolicies.may_deny` and `may_have_acls` tell without any read whether a bucket may have a Deny or object ACLs. If
+it has neither, a request that a grant allows does not have to fetch the bucket's rules.
+"""
+
+from collections.abc import Iterable
+from contextlib import suppress
+
+from dynafs.core.access import ANONYMOUS_ID, AccessKey, Action, Right
+from dynafs.core.access.key import ROOT_KEY
+from dynafs.core.access.policy import NO_CONTEXT, Decision, Policy, RequestContext
+from dynafs.core.access.policy.bucket_rules import NO_RULES, BucketRules, rules_of
+from dynafs.core.access.policy.evaluation import UNMATCHED, decided_by, evaluate, facts_of
+from dynafs.core.access.policy.file_acls import SETTING_ACLS, depends_on_acl, on_private_file, on_public_file
+from dynafs.core.access.policy.reach import denying_reads, is_listed, is_within_session, may_list_buckets, named_folders
+from dynafs.core.access.policy.request import Request
+from dynafs.core.access.rights import IN_BUCKETS
+from dynafs.core.access.session import SessionKey, is_owner, limit_of
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.acls import PRIVATE, PUBLIC_READ, Acl, acl_of
+from dynafs.core.files.history.ids import NULL_ID
+from dynafs.core.files.tags import tags_of
+from dynafs.core.wire import features
+from dynafs.errors import Forbidden, NotFound, ReadQuorumLost, RequestInvalid, Unauthorized, VersionIsMarker
+from dynafs.local.ports import Clock
+from dynafs.objects.catalog.bucket_access import BucketAccess
+from dynafs.objects.catalog.buckets import MAKER
+from dynafs.objects.catalog.policies import BucketPolicies
+from dynafs.objects.gateway.files import FileGateway
+
+__all__ = ["NO_KEY", "ROOT_KEY", "Authorizer"]
+
+#: The key of a client without a credential while there is no anonymous key. It does not learn which buckets exist.
+NO_KEY = AccessKey(id=ANONYMOUS_ID)
+#: {action on a version: the same on the file itself}
+_UNVERSIONED_ACTIONS = {
+    Action.GET_VERSION: Action.GET_FILE,
+    Action.GET_VERSION_METADATA: Action.GET_FILE_METADATA,
+    Action.DELETE_VERSION: Action.DELETE_FILE,
+    Action.GET_VERSION_ACL: Action.GET_FILE_ACL,
+    Action.PUT_VERSION_ACL: Action.PUT_FILE_ACL,
+    Action.GET_VERSION_TAGS: Action.GET_FILE_TAGS,
+    Action.PUT_VERSION_TAGS: Action.PUT_FILE_TAGS,
+    Action.DELETE_VERSION_TAGS: Action.DELETE_FILE_TAGS,
+}
+
+
+class Authorizer:
+    """Authorizes the requests of all APIs."""
+
+    def __init__(self, access: BucketAccess, policies: BucketPolicies, files: FileGateway, clock: Clock) -> None:
+        self._access = access
+        self._policies = policies
+        self._files = files
+        self._clock = clock
+
+    def is_granted(self, key: AccessKey, action: Action, bucket: str, path: str | None) -> bool:
+        """Return whether the key's own grant allows an action on an object, and no policy can affect that.
+
+        This is the fast path for the common case. It needs no request context and no further checks, except whether a
+        session may learn that an object is missing. False is not a refusal: it leaves the answer to `decide`.
+        """
+        if key.policy or action.target != "file" or action.needs_key or self._policies.may_deny(bucket):
+            return False
+        if isinstance(key, SessionKey) and key.limit:
+            if action is not Action.GET_FILE or path is None:
+                return False
+            if not f"{bucket}/{path}".startswith(key.readable):  # prefixes that the session may always read
+                return False
+        if key.id == ANONYMOUS_ID and self._policies.may_have_acls(bucket):
+            return False
+        return key is ROOT_KEY or key.granting(action.right, bucket, path) is not None
+
+    async def authorize(
+        self,
+        key: AccessKey,
+        action: Action,
+        bucket: str = "",
+        path: str | None = None,
+        context: RequestContext = NO_CONTEXT,
+        *,
+        file: Version | None = None,
+    ) -> None:
+        """Raise Forbidden, or Unauthorized for a client without a credential, unless `decide` allows the request.
+
+        Raises NotFound instead if the bucket is missing and the caller may know that.
+        """
+        if self.is_granted(key, action, bucket, path):
+            return
+        try:
+            decision = await self.decide(key, action, bucket, path, context, file=file)
+        except ReadQuorumLost:
+            if key is not NO_KEY or self._policies.support.is_enabled(features.POLICIES):
+                raise
+            # A new node without its peers knows of nothing public, so it asks for a key.
+            decision = UNMATCHED
+        if decision.is_allowed:
+            return
+        right = action.right
+        if decision is UNMATCHED and right in IN_BUCKETS and _may_learn_absence(key, action, bucket):
+            await self._access.maker(bucket)  # raises NotFound for a missing bucket
+        rule = _explain_refusal(decision, action, bucket, path)
+        if key.is_anonymous:
+            raise Unauthorized(
+                "a key is needed: send Authorization: Bearer ID.SECRET, or this node's http.token instead of "
+                "ID.SECRET; `dynafs credentials --data DIR` shows both on the node's machine"
+            ).by_rule(f"without a key, {rule}")
+        # The statement's name is left out: the caller may have no right to read the policy.
+        reason = "" if decision is UNMATCHED else f"{action.permission}: {decision._replace(sid='').reason}"
+        raise Forbidden(right, bucket if right in IN_BUCKETS else "", reason).by_rule(rule)
+
+    async def decide(
+        self,
+        key: AccessKey,
+        action: Action,
+        bucket: str = "",
+        path: str | None = None,
+        context: RequestContext = NO_CONTEXT,
+        *,
+        file: Version | None = None,
+    ) -> Decision:
+        """Return whether the key may take the action, and why.
+
+        bucket: empty for an action on the cluster.
+        path: the object's path, or the prefix of a listing. It is None for the bucket itself, and in an early check of
+            a request whose paths are not parsed yet; each of them is authorized again later.
+        context: the values of the request's condition keys.
+        file: the version whose tags and ACL count. Without it, they are read if they matter.
+
+        Raises ReadQuorumLost if the answer cannot be known.
+        """
+        tags = None if file is None else tags_of(file)
+        request = Request(action, bucket, path, context, self._clock.wall_ms(), tags)
+        if action.target == "cluster":
+            decision = evaluate(key, request)
+            if decision.is_allowed and action is Action.GET_CHUNK:
+                denial = await self._denying_chunks(key, request)
+                return denial or decision
+            return decision
+        decision = await self._decide_in_bucket(key, request, file)
+        if self._policies.may_have_acls(bucket) and depends_on_acl(action, decision):
+            return await self._with_acl(key, request, file, decision)
+        return decision
+
+    async def _decide_in_bucket(self, key: AccessKey, request: Request, file: Version | None) -> Decision:
+        """Decide on a request in a bucket, without regard to the object's ACL.
+
+        It is evaluated up to three times, each time with more inputs. So a request that is already allowed does not
+        depend on reading records that could only allow more.
+        """
+        action = request.action
+        bucket = request.bucket
+        path = request.path
+        context = request.context
+
+        # 1. The key's own grants and policies, and the bucket policy if that may contain a Deny.
+        rules = NO_RULES
+        if self._policies.may_deny(bucket):
+            rules = (await self._policies.find(bucket)).rules
+        if key.policy or rules.policy or isinstance(key, SessionKey):
+            if action in _UNVERSIONED_ACTIONS and await self._names_file_itself(request):
+                # Naming the null version must not get around a Deny on the object.
+                on_file = await self.decide(key, _UNVERSIONED_ACTIONS[action], bucket, path, context, file=file)
+                if on_file.is_denied:
+                    return on_file
+            await self._read_tags(key, request, rules)
+        decision = evaluate(key, request, rules)
+        # Further grants cannot override a Deny, or a refusal by the session's own policy.
+        if decision.is_allowed or decision.is_denied or decision.source == "session":
+            return decision
+
+        # 2. Also the grants to everyone, and the rights of the bucket's maker.
+        everyone = None
+        maker = ""
+        if not key.is_anonymous:
+            everyone = None if action.needs_key else await self._access.everyone()
+            with suppress(NotFound):
+                maker = await self._access.maker(bucket)
+            decision = evaluate(key, request, rules, everyone, maker)
+            if decision.is_allowed:
+                return decision
+
+        # 3. Also a bucket policy that only allows.
+        rules, read_error = await self._policies.find(bucket)
+        if read_error is not None:
+            raise read_error.with_traceback(None)
+        await self._read_tags(key, request, rules)
+        return evaluate(key, request, rules, everyone, maker)
+
+    async def _with_acl(self, key: AccessKey, request: Request, file: Version | None, decision: Decision) -> Decision:
+        """Apply the object's ACL to a decision: public-read can add access, and private can take it away."""
+        rules, read_error = await self._policies.find(request.bucket)
+        if not rules.follows_acls:
+            return decision
+        if request.action in SETTING_ACLS:
+            # Public access never allows changing an ACL, so treat the object as private.
+            acl: Acl = PRIVATE
+        else:
+            file = file or await self._named_file(request)
+            acl = "" if file is None else acl_of(file)
+        if not decision.is_allowed:
+            return on_public_file(rules) if acl == PUBLIC_READ else decision
+        if acl != PRIVATE:
+            return decision
+        await self._read_tags(key, request, rules)
+        decision = on_private_file(key, request, rules, await self._access.maker(request.bucket))
+        if read_error is not None and not decision.is_allowed:
+            raise read_error.with_traceback(None)
+        return decision
+
+    async def _named_file(self, request: Request) -> Version | None:
+        """Return the version that a request is for; None if there is none, or a later check will name it."""
+        version_ids = request.context("s3:versionid")
+        if request.path is not None and version_ids is not None:
+            with suppress(NotFound, VersionIsMarker, RequestInvalid):
+                return await self._files.newest(FileName.parse(request.bucket, request.path), *version_ids[:1])
+        return None
+
+    async def _names_file_itself(self, request: Request) -> bool:
+        """Return whether a request is for the null version in a bucket that never had versions."""
+        with suppress(NotFound):
+            if NULL_ID in (request.context("s3:versionid") or ()):
+                return not await self._access.is_versioned(request.bucket)
+        return False
+
+    async def _read_tags(self, key: AccessKey, request: Request, rules: BucketRules) -> None:
+        """Add the file's tags to a request whose decision depends on them."""
+        if request.tags is not None or request.path is None or request.action.target != "file":
+            return
+        key_policy = key.parsed_policy
+        bucket_policy = rules.policy
+        session_policy = limit_of(key)
+        has_tag_condition = (
+            (key_policy and key_policy.reads_file_tags)
+            or (bucket_policy and bucket_policy.reads_file_tags)
+            or (session_policy and session_policy.reads_file_tags)
+        )
+        if not has_tag_condition:
+            return
+        version_ids = request.context("s3:versionid")
+        facts = facts_of(key, request)
+        policies = (key_policy, bucket_policy, session_policy)
+        if version_ids is not None and any(policy.needs_tags(facts) for policy in policies if policy):
+            file = await self._named_file(request)
+            request.tags = {} if file is None else tags_of(file)
+
+    async def _denying_chunks(self, key: AccessKey, request: Request) -> Decision | None:
+        """Return a denial if a policy denies the key the reading of any object in any bucket, else None.
+
+        Such a key may read no chunk directly, since a chunk does not tell which objects it belongs to.
+        """
+        if not self._policies.support.may_be_enabled(features.POLICIES):
+            return None
+        key_policy = key.parsed_policy
+        async for bucket, version in self._files.all_buckets():
+            for policy in (key_policy, rules_of(bucket, version.metadata).policy):
+                if not policy:
+                    continue
+                statement = denying_reads(key, bucket, policy, request.context, request.now_ms)
+                if statement:
+                    denial = decided_by("key_policy" if policy is key_policy else "bucket_policy", statement)
+                    return denial._replace(scope=bucket)
+        return None
+
+    async def policies(self, key: AccessKey, bucket: str) -> tuple[Policy, ...]:
+        """Return the policies behind a decision that was just made in a bucket. Raises ReadQuorumLost."""
+        if self._policies.may_deny(bucket):
+            rules = (await self._policies.find(bucket)).rules
+        else:
+            rules = self._policies.last_known(bucket)
+        session_policy = key.limit if isinstance(key, SessionKey) else None
+        return tuple(filter(None, (key.parsed_policy, rules.policy, session_policy)))
+
+    async def listed(
+        self, key: AccessKey, rows: Iterable[tuple[str, Version]], context: RequestContext = NO_CONTEXT
+    ) -> list[tuple[str, Version]]:
+        """Filter a listing of buckets to those that a key owns, or may list at least in part by its own rights.
+
+        rows: the name of each bucket and the current version of its record.
+        """
+        now_ms = self._clock.wall_ms()
+        visible = []
+        for bucket, version in rows:
+            settings = version.metadata
+            maker = settings.get(MAKER, "")
+            has_access = is_owner(key, bucket, maker) or is_listed(key, bucket, settings, context, now_ms)
+            if has_access and is_within_session(key, bucket, context, now_ms):
+                visible.append((bucket, version))
+        return visible
+
+    def check_bucket_list(self, key: AccessKey, listed: Iterable[str], context: RequestContext) -> None:
+        """Raise Forbidden unless S3's ListBuckets may show a key the buckets that are `listed` for it."""
+        if not may_list_buckets(key, listed, context, self._clock.wall_ms()):
+            raise Forbidden(Right.LIST, "", "the key's policy does not allow s3:ListAllMyBuckets")
+
+    async def folders(
+        self, key: AccessKey, bucket: str, context: RequestContext = NO_CONTEXT, action: Action = Action.LIST_FILES
+    ) -> list[str]:
+        """Return the topmost prefixes in which a key may take an action; "" is the root. Raises ReadQuorumLost."""
+        if (await self.decide(key, action, bucket, "", context)).is_allowed:
+            return [""]
+        everyone = await self._access.everyone() or NO_KEY
+        candidates = {*key.folders_in(bucket), *everyone.folders_in(bucket)}
+        for policy in await self.policies(key, bucket):
+            candidates.update(named_folders(key, bucket, policy))
+        allowed: list[str] = []
+        for prefix in sorted(candidates):
+            is_covered = prefix.startswith(tuple(allowed)) or f"{prefix}/" in candidates
+            if not is_covered and (await self.decide(key, action, bucket, prefix, context)).is_allowed:
+                allowed.append(prefix)
+        return allowed
+
+
+def _may_learn_absence(key: AccessKey, action: Action, bucket: str) -> bool:
+    """Return whether a refused caller may be told that the bucket does not exist."""
+    if not key.is_anonymous:
+        return key.allows(Right.CREATE, bucket)
+    # Visitors of a cluster with public grants should see which links are broken.
+    return key is not NO_KEY and not action.needs_key and action.right is not Right.CREATE
+
+
+def _explain_refusal(refusal: Decision, action: Action, bucket: str, path: str | None) -> str:
+    """Explain a refusal to administrators. It names the action and the path, since a request may have several."""
+    reason = refusal.reason
+    if refusal is UNMATCHED and action.right is Right.TOKEN:
+        reason = "only http.token may do this"
+    elif refusal is UNMATCHED and action.right is not Right.ANY:
+        reason += f"; it needs the permission {action.right}"
+    place = f"{bucket}/{path}" if path else bucket
+    explanation = f"{reason}: {action.permission}"
+    return f"{explanation} on {place}" if place else explanation

@@ -1,0 +1,195 @@
+"""Restores one object, by making its state at an earlier time its newest version.
+
+The input is a `PastFile`. Its `head` is the object's newest version or delete marker, and its `then` is the version
+that was current at that time, or None if the object did not exist.
+
+A restore only adds versions and delete markers, so another one can undo it. It skips files that are already as wanted,
+so it can be repeated after an interruption, and nodes keep no state for it. Each write is conditional on the head that
+was examined, so what a client writes meanwhile stays.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from enum import StrEnum
+from functools import partial
+from typing import NamedTuple, Protocol
+
+from dynafs.core.access import Action
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.acls import Acl
+from dynafs.core.files.notifications import COPY
+from dynafs.core.files.write_condition import WriteCondition
+from dynafs.errors import (
+    BucketStateInvalid,
+    DynafsError,
+    NotFound,
+    OutcomeUnknown,
+    Overloaded,
+    PeerError,
+    PreconditionFailed,
+    QuorumError,
+)
+from dynafs.objects.catalog.buckets import Buckets
+from dynafs.objects.catalog.point_in_time import PastFile
+from dynafs.objects.contents.moves import Attributes
+from dynafs.objects.events.event import FindActor
+from dynafs.objects.gateway.files import FileGateway
+from dynafs.objects.gateway.requests import CopySource, Write
+
+#: Pauses before the retries of a write, for example after its coordinator has died.
+RETRY_PAUSES_S = (0.1, 1.0)
+#: Returns the ACL with which a version comes back, None for its own.
+ChooseAcl = Callable[[FileName, Version], Awaitable[Acl | None]]
+
+
+class Authorize(Protocol):
+    """`Authorizer.authorize` for one client."""
+
+    def __call__(self, action: Action, bucket: str, path: str, /, *, file: Version | None = None) -> Awaitable[None]:
+        """Raise unless the client may take the action."""
+        ...
+
+
+class RestoreOutcome(StrEnum):
+    """What a restore did to a file, or would do in a dry run."""
+
+    RESTORED = "restored"
+    DELETED = "deleted"
+    UNCHANGED = "unchanged"
+    UNAVAILABLE = "unavailable"
+    """Its state at that time was not kept, so it is left alone."""
+    CONFLICT = "conflict"
+    """It was written during the restore, so it is left alone."""
+    FAILED = "failed"
+
+
+class Restored(NamedTuple):
+    """The result of a restore for one object.
+
+    version_id, size_bytes: describe the version to bring back.
+    new_version_id: the id of the version or delete marker that was added.
+    """
+
+    path: str
+    outcome: RestoreOutcome
+    version_id: str = ""
+    new_version_id: str = ""
+    size_bytes: int = 0
+    error: DynafsError | None = None
+
+
+class Restorer(NamedTuple):
+    """Restores the objects of one page of a restore.
+
+    started_ms: when the restore began; None on the first page. Objects written after this are conflicts.
+    """
+
+    gateway: FileGateway
+    bucket: str
+    authorize: Authorize
+    is_dry_run: bool
+    started_ms: int | None
+    actor: FindActor
+    choose_acl: ChooseAcl | None
+    buckets: Buckets
+
+    async def restore(self, file: PastFile) -> Restored:
+        """Give a file its earlier state. Errors are in the result."""
+        try:
+            return await self._restore(file)
+        except PreconditionFailed:
+            return _result(file, RestoreOutcome.CONFLICT)
+        except DynafsError as error:
+            return _result(file, RestoreOutcome.FAILED)._replace(error=error)
+
+    async def _restore(self, file: PastFile) -> Restored:
+        """Restore an object unless it must be left alone, and retry the write after transient errors."""
+        if file.is_unavailable:
+            return _result(file, RestoreOutcome.UNAVAILABLE)
+        if await self._is_restored(file, file.head):
+            return _result(file, RestoreOutcome.UNCHANGED)
+        if self.started_ms is not None and file.head.modified_ms > self.started_ms:
+            return _result(file, RestoreOutcome.CONFLICT)
+        await self._admit(file)
+        result = _result(file, RestoreOutcome.RESTORED if file.then else RestoreOutcome.DELETED)
+        if self.is_dry_run:
+            return result
+        for pause_s in RETRY_PAUSES_S:
+            try:
+                return result._replace(new_version_id=await self._write(file))
+            except (OutcomeUnknown, QuorumError, PeerError, Overloaded):
+                await asyncio.sleep(pause_s)  # the condition lets at most one attempt take effect
+        return result._replace(new_version_id=await self._write(file))
+
+    async def _admit(self, file: PastFile) -> None:
+        """Raise unless the client may read the old version and write the object, or delete one that did not exist.
+
+        Versioning must also still be enabled.
+        """
+        if file.then:
+            await self.authorize(Action.GET_VERSION, self.bucket, file.path, file=file.then.version)
+        await self.authorize(Action.PUT_FILE if file.then else Action.DELETE_FILE, self.bucket, file.path)
+        await check_undoable(self.buckets, self.bucket)
+
+    async def _write(self, file: PastFile) -> str:
+        """Add a copy of the old version, or a delete marker, and return its id.
+
+        `_admit` has seen that versioning is enabled, so that the replaced version stays in the history.
+        """
+        name = FileName(self.bucket, file.path)
+        condition = WriteCondition(upload_id=file.head.upload_id)
+        write = Write(name, condition, recheck=partial(self._admit, file), event=COPY, actor=self.actor)
+        try:
+            if file.then is None:
+                written = await self.gateway.delete(write)
+            else:
+                source = CopySource(name, version_id=file.then.version.internal_id, keeps_encryption=True)
+                written = await self.gateway.copy(source, write, partial(self._attributes, name))
+        except (PreconditionFailed, NotFound):
+            # An earlier attempt, or another restore, may have done it.
+            current, current_id = await self._current(name)
+            if await self._is_restored(file, current):
+                # That attempt may have failed before it stored its event notification.
+                await self.gateway.resend_event(write, current)
+                return current_id
+            raise
+        return written.receipt.version.version_id
+
+    async def _current(self, name: FileName) -> tuple[Version | None, str]:
+        """Return an object's current version and its id; for a deleted object, None and the id of its marker."""
+        try:
+            version = await self.gateway.newest(name)
+        except NotFound as error:
+            return None, error.marker_id
+        return version, version.version_id
+
+    async def _attributes(self, name: FileName, version: Version) -> Attributes:
+        return Attributes(acl=await self.choose_acl(name, version) if self.choose_acl else None)
+
+    async def _is_restored(self, file: PastFile, current: Version | None) -> bool:
+        """Return whether the current version already equals what a restore would write."""
+        if current is None or not current.is_file:
+            return file.then is None
+        if file.then is None:
+            return False
+        old = file.then.version
+        if old.etag != current.etag:
+            return False
+        if old.contents == current.contents:
+            return True
+        # A restored version may differ from the old one in its ACL.
+        attributes = await self._attributes(FileName(self.bucket, file.path), old)
+        return attributes.of(old).contents == current.contents
+
+
+async def check_undoable(buckets: Buckets, bucket: str) -> None:
+    """Raise BucketStateInvalid unless versioning is enabled. While it is suspended, writes replace null versions."""
+    versioning = await buckets.versioning(bucket)
+    if not versioning.is_enabled:
+        raise BucketStateInvalid(f"enable versioning in {bucket} first, so that the restore can be undone")
+
+
+def _result(file: PastFile, outcome: RestoreOutcome) -> Restored:
+    if file.then is None:
+        return Restored(file.path, outcome)
+    return Restored(file.path, outcome, file.then.version_id, size_bytes=file.then.version.size_bytes)

@@ -1,0 +1,48 @@
+"""The modules of the last release before the groups can be imported by the names that they had."""
+
+import subprocess
+import sys
+
+import pytest
+
+from tests.support.commands import ROOT
+from tests.support.releases import release
+
+ALL_MODULES = """
+import importlib, sys
+for name in sys.argv[1:]:
+    module = importlib.import_module(name)
+    assert sys.modules[module.__name__] is module and module.__spec__.name == module.__name__, name
+loaded = {module for name, module in sys.modules.items() if name.startswith("dynafs")}
+assert len({module.__file__ for module in loaded}) == len(loaded), "a file was loaded twice"
+"""
+EACH_FORM = """
+import importlib.util, pickle
+import dynafs.core.files.name as present
+import dynafs
+assert dynafs.files.name is present
+import dynafs.files.name as former
+from dynafs.files import FileName, name
+assert former is name is present and FileName is present.FileName
+assert pickle.loads(b"cdynafs.files.name\\nFileName\\n.") is FileName
+from dynafs import quorum
+assert quorum is dynafs.core.quorum
+assert importlib.util.find_spec("dynafs.files.missing") is None and not hasattr(dynafs, "missing")
+"""
+
+
+def run(program, *arguments):
+    command = [sys.executable, "-W", "error", "-c", program, *arguments]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+
+
+def test_every_former_name_gives_the_present_module(tmp_path):
+    old = release("0f8a1b52", tmp_path)
+    names = [".".join(path.relative_to(old).with_suffix("").parts) for path in sorted(old.glob("dynafs/**/*.py"))]
+    run(ALL_MODULES, *(name.removesuffix(".__init__") for name in names if not name.startswith("dynafs.sim.")))
+
+
+@pytest.mark.everyday
+def test_each_form_of_import_takes_a_former_name():
+    run(EACH_FORM)
