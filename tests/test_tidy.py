@@ -33,7 +33,7 @@ CLOCK_ROOMS = (
 #: Public methods whose names say all.
 UNDOCUMENTED = ("size_bytes", "room", "is_full", "show", "emit")
 #: Files whose constants are tables with a call in each row.
-ROW_TABLES = ("dynafs/http/native/route_table.py", "tools/deploy/rules.py")
+ROW_TABLES = ("dynafs/http/native/route_table.py", "tools/stress/deploy/rules.py")
 TABLE_ITEMS_MIN = 8
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 

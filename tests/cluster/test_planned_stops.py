@@ -19,9 +19,9 @@ from tests.support.one_shot import one_shot_session
 from tests.support.ports import free_port
 from tests.support.proxy import Proxy
 from tests.support.waiting import WAIT_S_MAX
-from tools.faults.client import CLIENT_TIMEOUT
-from tools.faults.mixed_load import mixed_load
-from tools.faults.upgrade_history import enable_versioning
+from tools.stress.client import CLIENT_TIMEOUT
+from tools.stress.mixed_load import mixed_load
+from tools.stress.upgrade_history import enable_versioning
 
 
 class S3Cluster(LocalCluster):

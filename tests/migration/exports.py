@@ -1,4 +1,4 @@
-"""Exports for tests. export.zip is a real one, of a MinIO with the USERS of tools/migration/source.py."""
+"""Exports for tests. export.zip is a real one, of a MinIO with the USERS of tools/stress/migration/source.py."""
 
 import json
 import zipfile

@@ -9,7 +9,7 @@ from dynafs.client import DynafsClient
 from tests.cli.in_process import dynafs
 from tests.migration.exports import changed
 from tests.support.managed_node import port_variables, serving
-from tools.clients.shell import Shell, blocks
+from tools.stress.clients.shell import Shell, blocks
 
 
 async def test_the_guide_frees_the_id_and_credentials_marks_the_old_key(tmp_path):

@@ -12,7 +12,7 @@ from dynafs.config import endpoint
 from dynafs.local.storage import directory
 from tests.support.commands import ROOT
 from tests.support.releases import release
-from tools.faults.accidents import setting_slips
+from tools.stress.accidents import setting_slips
 
 SAMPLE = (
     "three:nothing",
@@ -53,7 +53,7 @@ def accidents(tmp_path):
         pytest.skip("needs permission to create namespaces")
 
     def run(*arguments, code=0):
-        command = [sys.executable, "-m", "tools.faults.accidents", "--jobs=3", f"--logs={tmp_path}/logs", *arguments]
+        command = [sys.executable, "-m", "tools.stress.accidents", "--jobs=3", f"--logs={tmp_path}/logs", *arguments]
         done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
         assert done.returncode == code, done.stdout + done.stderr
         return done.stdout

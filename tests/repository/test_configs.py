@@ -36,7 +36,7 @@ def test_every_alert_has_a_runbook_section_and_a_rule_test():
     alerts = re.findall(r"- alert: (\w+)", rules)
     assert re.findall(r"runbook_url: (\S+)", rules) == [f"{RUNBOOK}#{alert.lower()}" for alert in alerts]
     assert re.findall(r"^### (\w+)", (ROOT / RUNBOOK).read_text(), re.MULTILINE) == alerts
-    assert set(re.findall(r"Dynafs\w+", (ROOT / "tools/deploy/rules.py").read_text())) == set(alerts)
+    assert set(re.findall(r"Dynafs\w+", (ROOT / "tools/stress/deploy/rules.py").read_text())) == set(alerts)
 
 
 def test_chart_has_the_version_of_the_package():

@@ -7,12 +7,12 @@ import sys
 import pytest
 
 from tools.checkout import ROOT
-from tools.deploy import deploy
-from tools.deploy.guide import Guide
+from tools.stress.deploy import deploy
+from tools.stress.deploy.guide import Guide
 
 pytestmark = pytest.mark.everyday
 
-TOOL = ROOT / "tools/deploy"
+TOOL = ROOT / "tools/stress/deploy"
 
 
 @pytest.mark.parametrize("platform", deploy.PLATFORMS)

@@ -4,7 +4,7 @@ import pytest
 
 from tools.bench.links.cases import parse_run
 from tools.bench.links.results import Result, document
-from tools.faults.links.profiles import PROFILES
+from tools.stress.links.profiles import PROFILES
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ def test_killed_run_leaves_no_change_and_no_process(pytestconfig):
     # It changes nothing unless its network is another one.
     script = f"""[ "$(readlink /proc/self/ns/net)" != "{Path("/proc/self/ns/net").readlink()}" ] &&
         echo {1 - int(before[0])} > {FORWARDING} && echo changed && setsid sleep 600"""
-    call = "import sys, tools.faults.private_network as p; p.run_in_private_network(sys.argv[1:])"
+    call = "import sys, tools.stress.private_network as p; p.run_in_private_network(sys.argv[1:])"
     command = [sys.executable, "-c", call, "sh", "-c", script]
     with subprocess.Popen(command, cwd=pytestconfig.rootpath, stdout=subprocess.PIPE) as caller:
         assert caller.stdout.readline() == b"changed\n"

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.faults.setup.hosts import ISOLATED
+from tools.stress.setup.hosts import ISOLATED
 
 #: What the reader waits for before going on in a second terminal.
 WAIT_FOR_CLUSTER = "until grep -qs 'to restart a node' ~/log; do kill -0 $!; sleep 0.2; done\n"

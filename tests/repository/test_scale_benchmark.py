@@ -10,9 +10,9 @@ from dynafs.config import StorageSettings
 from dynafs.local.storage.index.listing_rows import build_listing_rows
 from dynafs.local.storage.index.merkle import build_trees
 from dynafs.local.storage.posix_disk import PosixDisk
-from tools.bench.scale import scale_table
-from tools.bench.scale_fill import directory_in
-from tools.bench.scale_watch import Sample, extrapolated
+from tools.bench.scale.__main__ import scale_table
+from tools.bench.scale.fill import directory_in
+from tools.bench.scale.watch import Sample, extrapolated
 from tools.checkout import ROOT
 
 FILES = 330
@@ -40,7 +40,9 @@ def figures(tmp_path):
     """Return the figures of a census, and leave the fill below `tmp_path`."""
     options = ["--objects", "copies", "--steps", "census", "--seconds", "1", "--limit-s", "100"]
     paths = ["--data", tmp_path, "--json", tmp_path / "figures.json"]
-    subprocess.run([sys.executable, "-m", "tools.bench.scale", str(FILES), *options, *paths], cwd=ROOT, check=False)
+    subprocess.run(
+        [sys.executable, "-m", "tools.bench.scale.__main__", str(FILES), *options, *paths], cwd=ROOT, check=False
+    )
     return json.loads((tmp_path / "figures.json").read_text())["scale"][str(FILES)]
 
 

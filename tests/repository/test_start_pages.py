@@ -11,7 +11,7 @@ from urllib.parse import quote
 import pytest
 
 from tools.checkout import ROOT
-from tools.faults.setup.hosts import ISOLATED
+from tools.stress.setup.hosts import ISOLATED
 
 SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
 #: What a reader does besides typing: opens a terminal for a node, and sees it arrive before adding it.

@@ -7,7 +7,7 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 #: They run in environments of their own: of schemathesis, and of clients for S3.
-FOREIGN_MODULES = {ROOT / "tools/api/formats.py", *(ROOT / "tools/clients/scripts").glob("*.py")}
+FOREIGN_MODULES = {ROOT / "tools/stress/api/formats.py", *(ROOT / "tools/stress/clients/scripts").glob("*.py")}
 
 
 @pytest.mark.parametrize(

@@ -15,8 +15,8 @@ from tests.s3.conftest import S3Client, refusal
 from tests.support.commands import FORK_SERVER, ROOT
 from tests.support.managed_node import port_variables, serving
 from tests.support.missing import skip_unless_ci
-from tools.clients import shell
-from tools.clients.recipes import RECIPES, recipe
+from tools.stress.clients import shell
+from tools.stress.clients.recipes import RECIPES, recipe
 
 
 def blocks(page):

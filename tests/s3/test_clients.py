@@ -9,10 +9,10 @@ import pytest
 
 from tests.s3.conftest import SECRET
 from tests.support.missing import skip_unless_ci
-from tools.clients.client import Client
-from tools.clients.clients import CLIENTS, RETRIES, exports_in_documentation, trust_variables
-from tools.clients.matrix import make_files, names_in_documentation
-from tools.clients.shell import Shell
+from tools.stress.clients.client import Client
+from tools.stress.clients.clients import CLIENTS, RETRIES, exports_in_documentation, trust_variables
+from tools.stress.clients.matrix import make_files, names_in_documentation
+from tools.stress.clients.shell import Shell
 
 
 @pytest.mark.parametrize("has_tls", [False, True], ids=["http", "https"])

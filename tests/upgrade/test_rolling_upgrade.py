@@ -13,8 +13,8 @@ from tests.support.processes import ROOT
 from tests.support.releases import RELEASES, release
 from tests.support.waiting import until
 from tools.checkout import UnknownRevision, checked_out, default_revision, git
-from tools.faults.code_versions import CodeVersions, Incompatible, check_compatible, versions_of
-from tools.faults.upgrade_load import Load
+from tools.stress.code_versions import CodeVersions, Incompatible, check_compatible, versions_of
+from tools.stress.upgrade_load import Load
 
 NEW = CodeVersions("", wire=3, apart_max=1, formats={"data directory": 1, "record": 2})
 

@@ -33,8 +33,8 @@ from dynafs.local.storage import LocalStore, open_store_in
 from tests.support.processes import ProcessCluster
 from tools.bench.job_runs import NodeJob, send, statuses
 from tools.bench.machine import cpu_s, heading, peak_resident_bytes, resident_bytes
-from tools.bench.scale_fill import directory_in, table_bytes
-from tools.bench.scale_rows import path_of
+from tools.bench.scale.fill import directory_in, table_bytes
+from tools.bench.scale.rows import path_of
 from tools.checkout import ROOT, checked_out
 
 BUCKET, FILE_CHUNKS = "chunks", 10

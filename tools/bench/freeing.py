@@ -30,8 +30,8 @@ from tests.support.processes import ProcessCluster
 from tools.bench.collection import AGE_MS, BUCKET, Figures, file_writes
 from tools.bench.job_runs import NodeJob, Status, send, statuses
 from tools.bench.machine import cpu_s, heading
-from tools.bench.scale_fill import directory_in
-from tools.bench.scale_rows import path_of
+from tools.bench.scale.fill import directory_in
+from tools.bench.scale.rows import path_of
 from tools.checkout import ROOT, checked_out
 
 COPIES, FILL_FILES = 3, 4000

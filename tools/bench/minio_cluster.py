@@ -10,7 +10,7 @@ from pathlib import Path
 
 from tools.bench.programs import Place, conda_program, wait_for
 from tools.bench.s3_requests import BUCKET, Signer
-from tools.faults.setup.hosts import ISOLATED, SUBNET
+from tools.stress.setup.hosts import ISOLATED, SUBNET
 
 #: In a container MinIO rejects 127.0.0.0/8 for its peers, so the namespace's loopback device gets a second address.
 PEER_ADDRESS = f"{SUBNET}.1"

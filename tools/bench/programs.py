@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from tools.clients.installation import Missing, install_from_conda
+from tools.stress.clients.installation import Missing, install_from_conda
 
 READY_TIMEOUT_S = 60
 

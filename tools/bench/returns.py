@@ -27,15 +27,15 @@ from tools.bench.links.stores import Contender, contenders_of
 from tools.bench.machine import KIB, cpu_s, heading
 from tools.bench.minio_cluster import LOOPBACK_SETUP
 from tools.bench.s3_requests import BUCKET, Signer
-from tools.bench.scale_fill import fill
-from tools.bench.scale_rows import path_of
+from tools.bench.scale.fill import fill
+from tools.bench.scale.rows import path_of
 from tools.checkout import ROOT, checked_out, git
-from tools.faults.disks import isolation
-from tools.faults.disks.disk import Disk
-from tools.faults.links import network
-from tools.faults.links.cluster import S3_URL, Cluster, data_folder
-from tools.faults.links.profiles import PROFILES
-from tools.faults.workplace import workplace
+from tools.stress.disks import isolation
+from tools.stress.disks.disk import Disk
+from tools.stress.links import network
+from tools.stress.links.cluster import S3_URL, Cluster, data_folder
+from tools.stress.links.profiles import PROFILES
+from tools.stress.workplace import workplace
 
 FILE_BYTES, POLL_S, RETURN_S_MAX = 64, 0.05, 3600.0
 #: Of the first host, whose network this process is in.

@@ -41,7 +41,7 @@ from tools.bench.peers.request_cases import measure_load
 from tools.bench.peers.results import Sample
 from tools.bench.peers.stores import DynafsStore, PeerStore, Store, running
 from tools.bench.s3_requests import BUCKET
-from tools.bench.scale_fill import AGE_MS, write_records
+from tools.bench.scale.fill import AGE_MS, write_records
 
 FEW, FILL_S_MAX = 10, 300
 SMALL_BODY, SIZE_BYTES, CONNECTIONS = bytes(range(256)), 4096, 16

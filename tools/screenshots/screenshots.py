@@ -21,8 +21,8 @@ from playwright.async_api import Browser, Page, expect
 
 from tests.support.browser import find_chromium, log_in, open_chromium
 from tests.support.processes import QUICK_HEALING
-from tools.faults.growth import GrowingCluster
 from tools.screenshots import sample
+from tools.stress.growth import GrowingCluster
 
 IMAGES = Path(__file__).resolve().parents[2] / "dynafs/docs/images"
 TOKEN = "the-token-of-the-pictures"

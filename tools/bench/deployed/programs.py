@@ -11,9 +11,9 @@ from typing import TypeVar
 
 from tools.bench.peers.results import CaseFailed
 from tools.bench.programs import READY_TIMEOUT_S
-from tools.clients.client import Client
-from tools.clients.clients import CLIENTS
-from tools.clients.installation import install
+from tools.stress.clients.client import Client
+from tools.stress.clients.clients import CLIENTS
+from tools.stress.clients.installation import install
 
 COMMAND_S_MAX = 300
 #: Debian's rclone and restic are years behind those that people download.

@@ -13,7 +13,7 @@ from tools.bench.deployed.systems import Dynafs, Garage, MinIO, SeaweedFS
 from tools.bench.machine import SLOW_PYTHON, is_optimised_build
 from tools.bench.minio_cluster import enter_namespaces
 from tools.checkout import ROOT, checked_out, git
-from tools.clients.installation import Missing
+from tools.stress.clients.installation import Missing
 
 #: {nodes: stores}
 STORES = {1: ["dynafs", "minio", "seaweedfs"], 3: ["dynafs", "dynafs-4+2", "minio"]}

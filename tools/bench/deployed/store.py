@@ -20,7 +20,7 @@ from tools.bench.deployed.programs import retried, run
 from tools.bench.machine import KIB
 from tools.bench.peers.results import CaseFailed
 from tools.bench.s3_requests import BUCKET, REGION, Signer
-from tools.faults.setup.hosts import SUBNET
+from tools.stress.setup.hosts import SUBNET
 
 #: Of the nodes. They exist only in the network namespace.
 HOSTS = [f"{SUBNET}.{number}" for number in range(1, 7)]

@@ -38,9 +38,9 @@ from tools.bench.links.stores import OWN, contenders_of
 from tools.bench.machine import heading
 from tools.bench.peers.results import DYNAFS, Results
 from tools.checkout import ROOT, checked_out, git
-from tools.faults.disks.disk import MODEL
-from tools.faults.disks.isolation import interrupt_once, obstacle, run_isolated
-from tools.faults.workplace import workplace
+from tools.stress.disks.disk import MODEL
+from tools.stress.disks.isolation import interrupt_once, obstacle, run_isolated
+from tools.stress.workplace import workplace
 
 PROGRAMS = {"minio": minio_cluster.server_program, GARAGE: garage_cluster.server_program}
 #: Below this, a case would have no file to read.

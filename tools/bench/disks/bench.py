@@ -19,7 +19,7 @@ from tools.bench.peers.results import CaseFailed
 from tools.bench.peers.stores import DynafsStore, PeerStore
 from tools.bench.programs import READY_TIMEOUT_S
 from tools.bench.s3_requests import BUCKET
-from tools.faults.disks.disk import Disk, Work, mounted_disks
+from tools.stress.disks.disk import Disk, Work, mounted_disks
 
 NODES = range(3)
 #: Every store has this file, and reads it after a start.

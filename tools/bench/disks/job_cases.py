@@ -19,7 +19,7 @@ from tools.bench.disks.watching import (
 from tools.bench.machine import KIB, MIB, read_bytes
 from tools.bench.peers.refill import WIPED, census, is_whole, wipe
 from tools.bench.peers.results import CaseFailed, Sample
-from tools.faults.disks.disk import Work
+from tools.stress.disks.disk import Work
 
 MB, LARGE = 1e6, 16 * MIB
 #: The light load: GETs of one cached file.

@@ -8,7 +8,7 @@ from tools.bench.disks.bench import Bench
 from tools.bench.disks.client import File, ask, load, new_file
 from tools.bench.machine import KIB, MIB, cpu_s
 from tools.bench.peers.results import CaseFailed, Sample
-from tools.faults.disks.disk import Work
+from tools.stress.disks.disk import Work
 
 SMALL, PAGE_FILES = 4 * KIB, 1000
 #: {size: how many files there are to read}

@@ -31,9 +31,9 @@ from tools.bench.links.stores import OWN, PEERS, contenders_of
 from tools.bench.links.workers import Job, measure, remove
 from tools.bench.machine import heading
 from tools.checkout import ROOT, checked_out, git
-from tools.faults.links.network import run_isolated
-from tools.faults.links.profiles import PROFILES
-from tools.faults.workplace import workplace
+from tools.stress.links.network import run_isolated
+from tools.stress.links.profiles import PROFILES
+from tools.stress.workplace import workplace
 
 PROGRAMS = {"minio": minio_cluster.server_program, "garage": garage_cluster.server_program}
 #: These leave the processor nearly idle, so they run at the same time. On "lan" even the stores take turns.

@@ -7,7 +7,7 @@ from tools.bench.links.measuring import LARGE, SMALL, Bench
 from tools.bench.links.results import Result
 from tools.bench.links.stores import Contender
 from tools.bench.machine import KIB, MIB
-from tools.faults.links.profiles import PROFILES
+from tools.stress.links.profiles import PROFILES
 
 
 class Case(NamedTuple):

@@ -14,7 +14,7 @@ from tools.bench.links.stores import Store
 from tools.bench.machine import KIB, MIB, peak_resident_bytes, resident_bytes
 from tools.bench.peers.stores import stats_below
 from tools.bench.s3_requests import BUCKET
-from tools.faults.links.cluster import FOUNDERS, S3_PORT
+from tools.stress.links.cluster import FOUNDERS, S3_PORT
 
 SMALL, LARGE, PART = 4 * KIB, 64 * MIB, 8 * MIB
 SMALL_REQUESTS, LISTED = 21, 300

@@ -10,8 +10,8 @@ from tools.bench.links.client import Client, RequestFailed
 from tools.bench.programs import READY_TIMEOUT_S, Place
 from tools.bench.s3_requests import BUCKET, Signer
 from tools.checkout import ROOT
-from tools.faults.links.cluster import FOUNDERS, S3_URL, Cluster, data_folder
-from tools.faults.links.network import Network
+from tools.stress.links.cluster import FOUNDERS, S3_URL, Cluster, data_folder
+from tools.stress.links.network import Network
 
 #: The columns of this checkout. Only their failures fail the command.
 OWN = ("dynafs", "dynafs-4+2")

@@ -20,9 +20,9 @@ from tools.bench.links.client import RequestFailed
 from tools.bench.links.measuring import Bench
 from tools.bench.links.results import Result
 from tools.bench.links.stores import Contender, start
-from tools.faults.links.cluster import FOUNDERS
-from tools.faults.links.network import Network
-from tools.faults.links.profiles import PROFILES
+from tools.stress.links.cluster import FOUNDERS
+from tools.stress.links.network import Network
+from tools.stress.links.profiles import PROFILES
 
 #: The time for all stores to start, and then for their cases: `CASES_S`, and a multiple of what the links take.
 START_S, CASES_S, LIMITS = 240, 400, 5

@@ -23,9 +23,9 @@ from tools.bench.peers.results import CaseFailed
 from tools.bench.turnover.phases import Options, Phase, Turnover
 from tools.bench.turnover.places import PLACES
 from tools.checkout import ROOT, checked_out, git
-from tools.faults.disks import isolation
-from tools.faults.links import network
-from tools.faults.workplace import workplace
+from tools.stress.disks import isolation
+from tools.stress.links import network
+from tools.stress.workplace import workplace
 
 #: {kind: the size of its objects in KiB}
 KINDS = {"inline": 4, "chunks": 128}

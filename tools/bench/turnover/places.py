@@ -10,10 +10,10 @@ from typing import NamedTuple
 from tools.bench.links.client import Client
 from tools.bench.peers.stores import DynafsStore
 from tools.bench.s3_requests import Signer
-from tools.faults.disks.disk import mounted_disks
-from tools.faults.links.cluster import FOUNDERS, S3_URL, Cluster, data_folder
-from tools.faults.links.network import Network
-from tools.faults.links.profiles import PROFILES
+from tools.stress.disks.disk import mounted_disks
+from tools.stress.links.cluster import FOUNDERS, S3_URL, Cluster, data_folder
+from tools.stress.links.network import Network
+from tools.stress.links.profiles import PROFILES
 
 #: Of a node with default settings, within the network of its host.
 NATIVE_URL = "http://127.0.0.1:8080"

@@ -1,0 +1,1 @@
+"""`tools/dev bench scale`: what many objects cost."""

@@ -1,1 +1,0 @@
-"""Real nodes under failures, ring changes, upgrades and hostile connections."""

@@ -1,0 +1,97 @@
+"""`tools/dev stress dependencies`: smoke-test the ends of what pyproject.toml allows, which the lock files never reach.
+
+    lowest    the lowest version of each direct dependency, on the oldest supported Python
+    newest    the newest version of everything, on the newest supported Python
+
+Both Pythons are conda-forge's, installed by micromamba: portable builds lack some system calls that a distribution's
+Python has. Exit code 1: a test failed. Exit code 2: an environment could not be installed.
+"""
+
+import argparse
+import re
+import subprocess
+import sys
+import tempfile
+import tomllib
+from pathlib import Path
+
+from tools.stress.clients.installation import Missing, install_from_conda
+
+ROOT = Path(__file__).resolve().parents[2]
+#: {environment: (how uv resolves it, position of its Python among the supported ones)}
+ENVIRONMENTS = {"lowest": ("lowest-direct", 0), "newest": ("highest", -1)}
+TEST_PACKAGES = (
+    "boto3",
+    "greenlet",
+    "hypothesis",
+    "pytest",
+    "pytest-asyncio",
+    "pytest-randomly",
+    "pytest-timeout",
+    "pytest-xdist",
+)
+#: Together they use every dependency.
+TESTS = (
+    "tests/repository/test_dependencies.py", "tests/cli/test_commands.py", "tests/cluster/test_restart.py",
+    "tests/filesystem/test_files.py", "tests/http/test_connection.py", "tests/http/test_files.py",
+    "tests/http/test_forms.py", "tests/ring/test_placement.py", "tests/s3/test_boto3.py",
+    "tests/storage/test_directory.py", "tests/storage/test_store.py", "tests/wire/test_seal.py",
+    "tests/http/test_large_bodies.py", "tests/repository/test_aiohttp_internals.py",
+    "tests/storage/test_unreadable_keys.py", "tests/mirror/test_header_values.py",
+)  # fmt: skip
+
+
+def supported_pythons() -> list[str]:
+    """Return the versions that the classifiers of pyproject.toml name, oldest first."""
+    classifiers = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["classifiers"]
+    return re.findall(r"Python :: (3\.\d+)", "\n".join(classifiers))
+
+
+def install(name: str, folder: Path) -> Path:
+    """Install one environment and return its Python. Raises Missing, CalledProcessError."""
+    resolution, position = ENVIRONMENTS[name]
+    python = install_from_conda(folder, f"python={supported_pythons()[position]}") / "python"
+
+    def uv_pip(*arguments: str) -> None:
+        subprocess.run([sys.executable, "-m", "uv", "pip", *arguments, "--python", python], cwd=ROOT, check=True)
+
+    versions = str(folder / "versions.txt")
+    uv_pip(
+        "compile",
+        "pyproject.toml",
+        "--extra=s3",
+        "--extra=fsspec",
+        "--extra=mirror",
+        f"--resolution={resolution}",
+        "--only-binary=:all:",
+        "--no-annotate",
+        "--no-header",
+        f"--output-file={versions}",
+    )
+    uv_pip("install", "--quiet", "--compile-bytecode", f"--requirement={versions}", "--editable=.", *TEST_PACKAGES)
+    return python
+
+
+def main() -> int:
+    """Run the tests in each environment."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--only", choices=ENVIRONMENTS, help="test one environment instead of both")
+    parser.add_argument("tests", nargs="*", default=TESTS, help="tests to run instead of the smoke tests")
+    chosen = parser.parse_args()
+    failed = []
+    for name in [chosen.only] if chosen.only else ENVIRONMENTS:
+        with tempfile.TemporaryDirectory(prefix="dynafs-dependencies-") as folder:
+            print(f"{name}:", flush=True)
+            try:
+                python = install(name, Path(folder) / name)
+            except (Missing, subprocess.CalledProcessError) as error:
+                print(f"stress dependencies: {error}", file=sys.stderr)
+                return 2
+            if subprocess.run([python, "-m", "pytest", *chosen.tests], cwd=ROOT, check=False).returncode:
+                failed.append(name)
+    print(f"failed: {', '.join(failed)}" if failed else "all checks passed")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
