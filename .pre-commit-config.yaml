@@ -27,7 +27,7 @@ repos:
         pass_filenames: false
       - id: tidy
         name: style, generated pages and lock files
-        entry: tools/dev shell python -m pytest -q tests/test_tidy.py tests/repository
+        entry: tools/dev shell python -m pytest -q tests/suites/repository/test_tidy.py tests/suites/repository
         language: system
         pass_filenames: false
         stages: [pre-push]

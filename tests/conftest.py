@@ -1,41 +1,33 @@
 """Fixtures for all tests: clusters of real nodes in this process, stores, an HTTP session, log events, randomness.
 
-What is tested where:
+The folders mirror those of `dynafs/`:
 
-- pure packages (`tests/ring`, `tests/causality`, `tests/files`, `tests/quorum`, `tests/wire`): examples and properties;
-  the quorums exhaustively up to five nodes
-- the record protocol (`tests/model`): a small model of reads, blind and conditional writes, on random histories
-- members that go out (`tests/model/absence`): a small model of absences and returns, with locks, weak buckets and lost
-  disks; `tools/dev sim absence` runs many histories
-- erasure coding (`tests/model/erasure`): a small model of stripes, conversion, refills and ring changes; `tools/dev sim
-  erasure` runs many histories
-- store and peers (`tests/storage`, `tests/peers`): one contract suite each, run on the real and on the simulated world
-- everything above them (`dynafs/sim`, `tests/sim`): whole clusters in virtual time, under faults
-- HTTP, client, command (`tests/http`, `tests/client`, `tests/cli`): real nodes in the test's process, over loopback
-- S3 clients (`tests/s3`): boto3 and four other clients against a real node; `tools/dev stress minio` moves a real MinIO
-  and compares data and permissions
-- backup and restore (`tests/mirror`): the real command between nodes, MinIO and Garage. A seeded property test writes
-  files at the limits of each API, backs them up and restores them. `tools/dev stress mirror` makes round trips to and
-  from MinIO and Garage; it fails if a second pass copies anything, or if the report has not named a difference
-- all APIs together (`tests/contract`): every way to write against every way to read, in each kind of bucket
-- commands, fsspec and the console (`tests/actions`): one table of deletes and edits, against overlapping names, other
+- `core`: examples and properties; the quorums exhaustively up to five nodes
+- `local/storage`, `local/peers`: one contract suite each, run on the real and on the simulated world
+- `sim`: everything above them, as whole clusters in virtual time, under faults
+- `http`, `client`, `cli`: real nodes in the test's process, over loopback
+- `http/s3`: boto3 and four other clients against a real node
+- `http/page`: Debian's Chromium, driven by Playwright, against three real processes
+- `mirror`: the real command between nodes, MinIO and Garage. A seeded property test writes files at the limits of each
+  API, backs them up and restores them
+- `filesystem`: the suites of fsspec against a real node
+
+A package without a folder, such as `gateway` or `config`, is tested through the APIs and commands that use it.
+`support` has the shared helpers. The tests that span packages are in `suites`:
+
+- `model`: small models of the record protocol, of members that go out and of erasure coding, on random histories
+- `contract`: every way to write against every way to read, in each kind of bucket
+- `versions`: versions and locks, from the gateway to what operators see
+- `actions`: one table of deletes and edits by the commands, fsspec and the console, against overlapping names, other
   writers, stale nodes and failing calls
-- transfers (`tests/transfers`): one table of the client, the commands, fsspec and the console, against each kind of
-  source, failing requests and sources that change
-- files for Python's data tools (`tests/filesystem`): the suites of fsspec against a real node
-- the console (`tests/page`): Debian's Chromium, driven by Playwright, against three real processes
-- the whole (`tests/cluster`): real processes that are killed under load; a checker for linearizability reads the
-  history
-- machines with several nodes (`tests/machine`): the real supervisor and its processes, on mounts that come and go
-- lost and damaged disks (`tests/recovery`): real processes, and the commands that an operator would type
-- memory after failures (`tests/memory`): each kind of failed request with Python's cycle collector off; no buffer may
-  survive. `tools/dev stress memory` measures the peaks of real processes
-- earlier releases (`tests/upgrade`, `tests/compatibility`): their code from the git history: mixed clusters, old data,
-  old programs
-- style, documentation, packaging (`tests/test_tidy.py`, `tests/repository`): the rules as tests
-
-Other folders are named after the package that they test. `gateway`, `expiry`, `export`, `provisioning` and `config` are
-tested through the APIs and commands that use them.
+- `transfers`: one table of the client, the commands, fsspec and the console, against each kind of source, failing
+  requests and disks, and sources that change
+- `cluster`: real processes that are killed under load; a checker for linearizability reads the history
+- `machine`: the real supervisor of several nodes, on mounts that come and go
+- `recovery`: lost and damaged disks, with the commands that an operator would type
+- `memory`: each kind of failed request with Python's cycle collector off; no buffer may survive
+- `upgrade`, `compatibility`: earlier releases from the git history, with mixed clusters, old data and old programs
+- `repository`: the rules for style, documentation and packaging, and the tools
 """
 
 import argparse

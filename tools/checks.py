@@ -98,7 +98,7 @@ def run_all(commands: tuple[tuple[str, ...], ...]) -> int:
 
 def compile_code(*, with_all_tests: bool) -> None:
     """Write bytecode once, instead of in every worker and node. Errors are left for the tests to report."""
-    if any(ROOT.glob("tests/wire/__pycache__/*pytest*")):
+    if any(ROOT.glob("tests/core/wire/__pycache__/*pytest*")):
         return
     tier = () if with_all_tests else ("--everyday",)
     for arguments in (("compileall", "-q", "dynafs"), ("pytest", "--collect-only", *tier)):

@@ -15,7 +15,7 @@ from dynafs.client import DynafsClient
 from dynafs.errors import NotFound, ServerRefused
 from dynafs.objects.gateway.authorization import ROOT_KEY
 from tests.cli.in_process import dynafs
-from tests.s3.conftest import S3Client
+from tests.http.s3.conftest import S3Client
 from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port
 from tests.support.processes import ROOT

@@ -12,7 +12,7 @@ from dynafs.objects.gateway import BodyInfo, Write
 from dynafs.system import SystemClock
 from tests.cli.in_process import dynafs
 from tests.cli.test_apply import SECRET, TOKEN, store, workplace
-from tests.s3.conftest import S3Client
+from tests.http.s3.conftest import S3Client
 
 __all__ = ["store", "workplace"]
 

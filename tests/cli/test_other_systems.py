@@ -12,8 +12,8 @@ from packaging.requirements import Requirement
 
 from dynafs.client import DynafsClient
 from dynafs.client.part_upload import PART_SIZE_BYTES
+from tests.http.s3.conftest import SECRET
 from tests.mirror.sites import site
-from tests.s3.conftest import SECRET
 from tests.support.other_systems import NODE_PACKAGES, WITH_CREATION_TIMES, other_system
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

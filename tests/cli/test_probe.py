@@ -15,7 +15,7 @@ from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.client import DynafsClient
 from dynafs.core.files.notifications import NotificationRule
 from tests.cli.in_process import dynafs
-from tests.s3.conftest import TOKEN, S3Client
+from tests.http.s3.conftest import TOKEN, S3Client
 from tests.support.commands import start_command
 from tests.support.ports import free_port
 from tests.support.reverse_proxies import printed, running

@@ -13,7 +13,7 @@ from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from tests.cli.in_process import dynafs
 from tests.cli.test_apply import PAGE, SECRET, TOKEN, store, workplace
-from tests.s3.conftest import S3Client
+from tests.http.s3.conftest import S3Client
 
 __all__ = ["store", "workplace"]
 

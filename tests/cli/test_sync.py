@@ -13,7 +13,7 @@ from dynafs.client import DynafsClient
 from dynafs.client.body import Body
 from tests.cli.in_process import dynafs
 from tests.cli.test_folders import FILES, _own_home, files_in, make_folder, names
-from tests.s3.conftest import TOKEN, own, start_s3
+from tests.http.s3.conftest import TOKEN, own, start_s3
 from tests.support.local_cluster import shares_cluster
 
 __all__ = ["_own_home", "own", "start_s3"]

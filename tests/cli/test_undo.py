@@ -9,7 +9,7 @@ import pytest
 from dynafs.client import DynafsClient
 from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from tests.cli.in_process import dynafs
-from tests.contract.programs import contents
+from tests.suites.contract.programs import contents
 from tests.support.history import current, history, moment
 
 

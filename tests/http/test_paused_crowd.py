@@ -7,7 +7,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.s3.conftest import SINGLE
+from tests.http.s3.conftest import SINGLE
 from tests.support.encryption import ENCRYPTION, turn_encryption_on
 from tests.support.file_requests import get, put
 from tests.support.waiting import WAIT_S_MAX, until

@@ -16,9 +16,9 @@ from dynafs.http.connections import connection_limits
 from dynafs.http.connections.pace import Pace
 from dynafs.sim.environment.loop import run_virtually
 from tests.http.raw_http import hang_up
+from tests.http.s3.conftest import SINGLE
 from tests.http.test_new_connections import client_hello
 from tests.http.test_slow_clients import open_from
-from tests.s3.conftest import SINGLE
 from tests.support.file_requests import put
 from tests.support.waiting import WAIT_S_MAX, until, until_equal
 

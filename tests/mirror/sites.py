@@ -7,7 +7,7 @@ from aiohttp import ClientSession, web
 from yarl import URL
 
 from tests.cli.in_process import dynafs
-from tests.s3.conftest import S3Cluster
+from tests.http.s3.conftest import S3Cluster
 from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port
 

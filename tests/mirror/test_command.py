@@ -10,8 +10,8 @@ import pytest
 
 from dynafs.client import DynafsClient
 from tests.cli.in_process import dynafs
+from tests.http.s3.conftest import SECRET
 from tests.mirror.sites import MIB, changes, mirror, site
-from tests.s3.conftest import SECRET
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

@@ -10,9 +10,9 @@ from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.client import DynafsClient
 from dynafs.mirror.s3.endpoint import Endpoint
 from tests.cli.in_process import dynafs
+from tests.http.s3.conftest import SECRET
 from tests.mirror.sites import changes, link, mirror, site
 from tests.mirror.test_command import policy
-from tests.s3.conftest import SECRET
 from tests.support.local_cluster import shares_cluster
 from tests.support.ports import free_port
 

@@ -9,8 +9,8 @@ from itertools import count
 import pytest
 from aiohttp import ClientSession, web
 
+from tests.http.s3.conftest import SECRET
 from tests.mirror.sites import MIB, Site, changes, link, mirror
-from tests.s3.conftest import SECRET
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

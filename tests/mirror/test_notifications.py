@@ -6,10 +6,10 @@ from aiohttp import web
 
 from dynafs.client import DynafsClient
 from dynafs.core.access import AccessKey
-from tests.contract.receiver import receiver
+from tests.http.s3.conftest import SECRET
 from tests.mirror.sites import changes, link, mirror
 from tests.mirror.test_settings import notes
-from tests.s3.conftest import SECRET
+from tests.suites.contract.receiver import receiver
 from tests.support.local_cluster import shares_cluster
 from tests.support.other_stores import minio_with_webhook
 from tests.support.waiting import until

@@ -3,10 +3,10 @@
 import pytest
 from aiohttp import web
 
+from tests.http.s3.conftest import refusal
+from tests.http.s3.raw_requests import Raw
 from tests.mirror.sites import changes, link, mirror
 from tests.mirror.test_command import EXPIRY, policy
-from tests.s3.conftest import refusal
-from tests.s3.raw_requests import Raw
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

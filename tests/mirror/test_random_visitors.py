@@ -12,10 +12,10 @@ from aiohttp import web
 from botocore.exceptions import ClientError
 
 from tests.cli.in_process import dynafs
+from tests.http.s3.raw_requests import Raw
 from tests.mirror.sites import link, mirror
 from tests.mirror.test_file_acls import services
 from tests.mirror.test_visitors import close
-from tests.s3.raw_requests import Raw
 from tests.support.local_cluster import shares_cluster
 from tests.support.public_sites import allow, deny, obey, opened, operate, set_policy, when
 

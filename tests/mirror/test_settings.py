@@ -9,10 +9,10 @@ from aiohttp import web
 
 from dynafs.core.files.lifecycle import RULES_MAX
 from dynafs.mirror.ledger import Ledger
+from tests.http.s3.conftest import refusal
 from tests.mirror.sites import changes, link, mirror
 from tests.mirror.test_command import DEFAULT_LOCK, EXPIRY, TAGS, policy
 from tests.mirror.test_protection import anonymous, has_no_lifecycle
-from tests.s3.conftest import refusal
 from tests.support.local_cluster import shares_cluster
 
 pytestmark = shares_cluster

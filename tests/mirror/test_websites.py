@@ -5,9 +5,9 @@ from aiohttp import web
 from botocore.exceptions import ClientError
 
 from dynafs.mirror.s3 import attributes
+from tests.http.s3.conftest import refusal
 from tests.mirror.sites import changes, link, mirror
 from tests.mirror.test_settings import notes
-from tests.s3.conftest import refusal
 from tests.support.local_cluster import shares_cluster
 from tests.support.websites import DOCUMENTS
 

@@ -14,10 +14,10 @@ UNRECORDED_S = 2.0
 LONG_S = 6.0
 #: It keeps those of compatibility with earlier releases, and of losses in crashes and accidents.
 NEVER_LONG = (
-    "tests/upgrade/",
-    "tests/compatibility/",
-    "tests/cluster/test_kills.py",
-    "tests/repository/test_accidents.py",
+    "tests/suites/upgrade/",
+    "tests/suites/compatibility/",
+    "tests/suites/cluster/test_kills.py",
+    "tests/suites/repository/test_accidents.py",
 )
 
 
@@ -61,7 +61,7 @@ def exceeded_budgets(everyday_keys):
 def group_of(key):
     """Return the name of the tests that share nodes or a browser with this one; empty if it may run anywhere."""
     module, _ = key
-    if module.startswith("tests/page/"):
+    if module.startswith("tests/http/page/"):
         return "console"
     return "" if module.startswith("tests/sim/") else module
 

@@ -9,7 +9,7 @@ from yarl import URL
 
 from dynafs.api.spec import BucketSpec, Spec
 from dynafs.client import DynafsClient
-from tests.s3.conftest import SINGLE, TOKEN, S3Cluster
+from tests.http.s3.conftest import SINGLE, TOKEN, S3Cluster
 from tests.support.encryption import ENCRYPTION
 from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port

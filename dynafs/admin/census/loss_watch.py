@@ -14,7 +14,7 @@ loss. It is then no witness. Once a search has found no other, the quarantined c
 
 Alternatives: a list of all lost objects could have millions of entries, and would have to follow every delete.
 
-Tested in `tests/recovery/test_lost_files.py` and `test_accepted_losses.py`.
+Tested in `tests/suites/recovery/test_lost_files.py` and `test_accepted_losses.py`.
 """
 
 import asyncio

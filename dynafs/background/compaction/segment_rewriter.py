@@ -7,7 +7,7 @@ corrupt copy stays where it is, and its segment with it, until a good copy has r
 Chunks move from the end of the segment. Above the soft mark it is truncated behind them, so that the room for one chunk
 is enough.
 
-Tested by power cuts at every operation (tests/storage/test_crash_points.py) and in the simulator.
+Tested by power cuts at every operation (tests/local/storage/test_crash_points.py) and in the simulator.
 """
 
 from collections.abc import Awaitable, Callable

@@ -18,5 +18,5 @@ nodes to fragments (`job`). It does not wait for the remains of interrupted uplo
 Alternatives: turning the code off by a ring change that decodes everything would need room for both forms, and keep a
 failed disk from being replaced for days.
 
-Tested by the model in `tests/model`, and in the simulator, which switches the code on and off during faults.
+Tested by the model in `tests/suites/model`, and in the simulator, which switches the code on and off during faults.
 """

@@ -22,7 +22,7 @@ status then fails until the records return, or until an operator frees the orpha
 Alternatives: judging only by the orphans' share of the disk would miss a small loss in a large store, and would take an
 interrupted upload into a small store for a disaster. Judging only by known losses would miss the unnoticed ones.
 
-Tested by the scenarios in `sim.scenarios.orphans`, and with real nodes in `tests/recovery/test_orphans.py`.
+Tested by the scenarios in `sim.scenarios.orphans`, and with real nodes in `tests/suites/recovery/test_orphans.py`.
 """
 
 import math

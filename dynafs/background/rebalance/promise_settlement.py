@@ -11,7 +11,7 @@ the new owners, and clients read it. When the node returns, A replaces B, althou
 Rule: before others copy from an owner during a ring change, it decides every file about which it has a promise above
 its newest version. From then on, promises of both rings count (`coordinator.decision`).
 
-Found by the model in `tests/model`, rule 12; the simulator replays it (`promise-from-before-the-ring-changes`).
+Found by the model in `tests/suites/model`, rule 12; the simulator replays it (`promise-from-before-the-ring-changes`).
 """
 
 import asyncio

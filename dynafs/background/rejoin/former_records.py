@@ -10,7 +10,7 @@ Rule: the receiver refuses the whole record if one of its versions may have been
 a bucket that was. Storing the rest would make this node's context cover a version that other owners may rightly hold.
 The sender keeps what was refused (`rescue`), and cannot join again before it has sent all its records.
 
-Tested by the scenarios in `sim.scenarios.former_members`, and with real nodes in `tests/recovery`.
+Tested by the scenarios in `sim.scenarios.former_members`, and with real nodes in `tests/suites/recovery`.
 """
 
 from dynafs.cluster.coordinator.records import ReplicatedRecords

@@ -23,7 +23,7 @@ There are three special cases:
 Alternatives: withdrawing every version that only this node has needs no reasons, but loses a write if a second disk has
 failed. Emptying the node, as after a leave, moves all its data again.
 
-Tested by the model in `tests/model/absence`, and by the scenarios in `sim.scenarios.absence`.
+Tested by the model in `tests/suites/model/absence`, and by the scenarios in `sim.scenarios.absence`.
 """
 
 from collections.abc import Awaitable, Callable, Sequence

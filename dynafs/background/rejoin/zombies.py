@@ -16,7 +16,7 @@ An owner that has lost its disk since the snapshot gives no evidence. An owner w
 no files, so it gives evidence only if all other owners are intact. Before the first removal, the store is "set aside":
 a copy is kept that an operator can export.
 
-Tested by the scenarios in `sim.scenarios.rollback`, and with real nodes in `tests/recovery`.
+Tested by the scenarios in `sim.scenarios.rollback`, and with real nodes in `tests/suites/recovery`.
 """
 
 import asyncio

@@ -16,7 +16,7 @@ Rule: a node removes no copy on the word of a peer whose ring it has not seen si
 
 Alternatives: leaving refused records in place would need an exception in every job, and again after a rejoin.
 
-Tested by the scenarios in `sim.scenarios.former_members`, and with real nodes in `tests/recovery`.
+Tested by the scenarios in `sim.scenarios.former_members`, and with real nodes in `tests/suites/recovery`.
 """
 
 import asyncio

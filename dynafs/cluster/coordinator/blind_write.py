@@ -17,8 +17,8 @@ This needs one set of owners, all up and none about to stop, and R = W = the sma
 concurrent writes could each keep the other from W acks and from W refusals. An object that was written a moment ago
 takes two rounds, too: among competing writes, one that is overtaken could end with an unknown outcome.
 
-Tested by the model in `tests/model`, and by the simulator with planted bugs. `docs/internals/blind-writes.md` has the
-argument.
+Tested by the model in `tests/suites/model`, and by the simulator with planted bugs. `docs/internals/blind-writes.md`
+has the argument.
 """
 
 from functools import partial

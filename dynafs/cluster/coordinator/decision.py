@@ -16,7 +16,7 @@ same way. A version has "history" if it was written under S3 versioning.
 Alternatives: CASPaxos decides every write of an object like this, also blind ones. Cassandra decides only conditional
 writes, beside blind ones that ignore them, and promises nothing for objects that see both.
 
-Tested by the model in `tests/model`, by the simulator with planted bugs, and with real nodes.
+Tested by the model in `tests/suites/model`, by the simulator with planted bugs, and with real nodes.
 """
 
 import asyncio

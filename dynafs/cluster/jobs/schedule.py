@@ -12,7 +12,7 @@ job, or with the stop, so that idle disks sleep. A crash then repeats one short 
 
 Alternatives: to add up running time needs regular writes, and disks decay by the calendar.
 
-Tested in virtual time, by the simulated quarter (`sim.quarter`), and with real nodes in `tests/jobs`.
+Tested in virtual time, by the simulated quarter (`sim.quarter`), and with real nodes in `tests/cluster/jobs`.
 """
 
 import math

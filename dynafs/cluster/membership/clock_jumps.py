@@ -12,7 +12,7 @@ is set back.
 
 Alternatives: to wait for an operator would let the disks of an unattended node fill after a long shutdown.
 
-Tested in the simulator (`sim.scenarios.wrong_clocks`), and with nodes in `tests/recovery`.
+Tested in the simulator (`sim.scenarios.wrong_clocks`), and with nodes in `tests/suites/recovery`.
 """
 
 import asyncio

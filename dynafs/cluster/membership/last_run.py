@@ -16,7 +16,7 @@ before they expire anything (`membership.peer_clocks`).
 Alternatives: to refuse writes would stop every cluster whose clocks were ahead. To mark each version would need a new
 record format, and an operator could not take the marks back.
 
-Tested in the simulator (`sim.scenarios.slow_clocks`), and with nodes in `tests/recovery`.
+Tested in the simulator (`sim.scenarios.slow_clocks`), and with nodes in `tests/suites/recovery`.
 """
 
 from collections.abc import Iterable

@@ -25,7 +25,8 @@ The evidence is collected in `DiskHistory.loss`; the class `disk_history.Loss` d
 Alternatives: without witnesses, two disks that die in a running cluster would always need an operator. The price is
 that a witness which was frozen or cut off has missed writes without knowing it.
 
-Tested by the scenarios in `sim.scenarios.missing_disks`, and with real nodes in `tests/recovery/test_lost_writes.py`.
+Tested by the scenarios in `sim.scenarios.missing_disks`, and with real nodes in
+`tests/suites/recovery/test_lost_writes.py`.
 """
 
 from collections.abc import Callable

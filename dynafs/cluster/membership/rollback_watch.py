@@ -22,7 +22,7 @@ of peers. Reports also carry the evidence by which `LostWrites` judges whether s
 Alternatives: a position in every acknowledgement would leave no gap, but costs the coordinator a sync per write.
 Waiting for all peers at every start would keep a cluster down after a power cut that one machine did not survive.
 
-Tested by the scenarios in `sim.scenarios.rollback`, by random plans, and with real nodes in `tests/recovery`.
+Tested by the scenarios in `sim.scenarios.rollback`, by random plans, and with real nodes in `tests/suites/recovery`.
 """
 
 import asyncio

@@ -15,7 +15,7 @@ copies such versions from other owners, and from a coordinator that has reached 
 Since promises stay behind, an owner settles them before new owners copy from it in a ring change: it runs Paxos for
 each object that has a promise above its newest version, so that the promise can no longer lead to a write.
 
-Tested by the model in `tests/model`, by the simulator, and by `tests/replica`.
+Tested by the model in `tests/suites/model`, by the simulator, and by `tests/cluster/replica`.
 """
 
 import msgspec

@@ -10,7 +10,7 @@ clients).
 Alternatives: hashed secrets cannot verify signatures. Tokens that carry their rights (JWT) cannot be revoked before
 they expire.
 
-Tested by examples and properties in tests/access.
+Tested by examples and properties in tests/core/access.
 """
 
 from dynafs.core.access.actions import Action

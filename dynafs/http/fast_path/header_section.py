@@ -5,7 +5,7 @@ Problem: browsers, proxies, tracers and SDKs add headers without end, so no list
 Rule: both paths pass all headers to the same code for signatures, policies, origins and addresses. Only those that the
 general path alone reads are listed, and a request with one of them is left to it.
 
-Tested: `tests/s3/test_both_paths.py` records what each path reads, and fails when a list lacks a name.
+Tested: `tests/http/s3/test_both_paths.py` records what each path reads, and fails when a list lacks a name.
 """
 
 import re

@@ -9,7 +9,7 @@ of all of them and are cached for ever; the page itself is always asked for agai
 Alternatives: a framework with a bundler needs a build step and a second package manager for some 3,000 lines; a
 separate console server is one more thing to run and to keep up to date.
 
-Tested in a real browser against real nodes (tests/page).
+Tested in a real browser against real nodes (tests/http/page).
 """
 
 from dynafs.http.page.assets import Assets, Page

@@ -13,7 +13,7 @@ first step is taken back if the change fails, or else by the next change.
 
 Alternatives: copying every object to its new quorum would allow any change, but takes as long as the bucket is large.
 
-Tested by the model in `tests/model`, and by the matrix and the random plans in `sim.quorums`.
+Tested by the model in `tests/suites/model`, and by the matrix and the random plans in `sim.quorums`.
 """
 
 import asyncio

@@ -12,5 +12,5 @@ reading the file (`intents`).
 
 Alternatives: see `docs/decisions/0015-events-stored-before-the-response.md`.
 
-Tested in the simulator (`sim/events`), and with real webhooks in tests/contract.
+Tested in the simulator (`sim/events`), and with real webhooks in tests/suites/contract.
 """

@@ -11,7 +11,8 @@ here knows HTTP.
 Alternatives: translating S3 requests into native ones parses everything twice, and leaves out the simulator. A
 middleware pipeline costs small requests a call for each stage.
 
-Tested by tests/contract, which holds every way to write to the same rules in each kind of bucket, and in the simulator.
+Tested by tests/suites/contract, which holds every way to write to the same rules in each kind of bucket, and in the
+simulator.
 """
 
 from dynafs.objects.contents.chunker import BodyInfo

@@ -10,5 +10,5 @@ The polls (`rounds`), their expiry (`leases`) and a client's wait (`subscription
 
 Alternatives: pushing each event is sooner, but costs a message per write, and needs the same leases and retries.
 
-Tested in tests/contract/test_listening.py, with real nodes and mc.
+Tested in tests/suites/contract/test_listening.py, with real nodes and mc.
 """

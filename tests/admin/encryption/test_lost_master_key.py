@@ -13,8 +13,8 @@ from dynafs.config.time_limits import TimeLimits
 from dynafs.core.ring.merge import merged
 from dynafs.core.wire import features
 from tests.admin.encryption.test_encryption_keys import BOTH, NEW, NEW_KEY, put, restart, status
-from tests.recovery.test_export import export, files_in
-from tests.recovery.test_kept_keys import learn_from_earlier_release, wrapped_by
+from tests.suites.recovery.test_export import export, files_in
+from tests.suites.recovery.test_kept_keys import learn_from_earlier_release, wrapped_by
 from tests.support.encryption import (
     ENCRYPTION,
     KEYLESS,

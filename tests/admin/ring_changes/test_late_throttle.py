@@ -1,7 +1,7 @@
 """`dynafs ring throttle` also limits the nodes that were not there to hear it."""
 
 from dynafs.cluster.jobs.job import UNLIMITED
-from tests.membership.test_introduction import newcomer
+from tests.cluster.membership.test_introduction import newcomer
 from tests.support.lost_nodes import change_ring, run, wait_for
 from tests.support.waiting import until
 

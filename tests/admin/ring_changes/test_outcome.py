@@ -7,7 +7,7 @@ import socket
 
 import pytest
 
-from tests.membership.test_introduction import newcomer
+from tests.cluster.membership.test_introduction import newcomer
 from tests.support.local_cluster import LocalCluster
 from tests.support.lost_nodes import change_ring, request, run, trust_as_advised, wait_for
 from tests.support.waiting import until

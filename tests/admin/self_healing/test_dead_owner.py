@@ -3,7 +3,7 @@
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.s3.conftest import S3Cluster
+from tests.http.s3.conftest import S3Cluster
 from tests.support.ports import free_port
 from tests.support.quorum_buckets import OBJECTS, lose, make_filled, refusals, said
 from tests.support.waiting import until

@@ -6,7 +6,7 @@ import pytest
 
 from dynafs.errors import StoreFailed
 from tests.admin.space.test_full_disk_advice import said, until_status
-from tests.recovery.test_lost_files import put
+from tests.suites.recovery.test_lost_files import put
 
 
 @pytest.fixture

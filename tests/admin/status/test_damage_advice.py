@@ -5,8 +5,8 @@ import shutil
 
 import pytest
 
-from tests.recovery.test_accepted_losses import ALONE
-from tests.recovery.test_lost_files import lost_paths, put, restart, run_job, segments, status, until_status
+from tests.suites.recovery.test_accepted_losses import ALONE
+from tests.suites.recovery.test_lost_files import lost_paths, put, restart, run_job, segments, status, until_status
 from tests.support import coding
 from tests.support.lost_nodes import QUICK, run, trust_as_advised, wait_for
 from tests.support.stored_files import flip

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.membership.test_introduction import newcomer
+from tests.cluster.membership.test_introduction import newcomer
 from tests.support.lost_nodes import change_ring, run, wait_for
 
 

@@ -12,9 +12,9 @@ from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from tests.admin.tracing.traced import traced
 from tests.cli.in_process import dynafs
-from tests.contract.sessions import Temporary, assume, boto
-from tests.contract.test_listening import client_of, status_of
-from tests.s3.conftest import TOKEN
+from tests.http.s3.conftest import TOKEN
+from tests.suites.contract.sessions import Temporary, assume, boto
+from tests.suites.contract.test_listening import client_of, status_of
 from tests.support.ports import free_port
 from tests.support.reverse_proxies import printed, running
 from tests.support.waiting import WAIT_S_MAX, until

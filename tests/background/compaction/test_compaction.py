@@ -11,7 +11,7 @@ from dynafs.cluster.jobs.throttle import Throttle
 from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import StoreError
 from dynafs.system import SystemClock
-from tests.storage.test_failing_disk import failing_writes, until_written
+from tests.local.storage.test_failing_disk import failing_writes, until_written
 from tests.support.compression import run_compaction
 from tests.support.waiting import until
 

@@ -7,7 +7,7 @@ import shutil
 import pytest
 
 from dynafs.client import DynafsClient
-from tests.recovery.test_full_disk import delete, disk, until_writable  # noqa: F401  a fixture
+from tests.suites.recovery.test_full_disk import delete, disk, until_writable  # noqa: F401  a fixture
 from tests.support.file_requests import put
 from tests.support.lost_nodes import run
 from tests.support.processes import PatientCluster

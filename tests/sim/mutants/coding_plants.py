@@ -1,4 +1,4 @@
-"""Bugs in erasure coding. Those that `tests/model/erasure` plants have the same names here."""
+"""Bugs in erasure coding. Those that `tests/suites/model/erasure` plants have the same names here."""
 
 import asyncio
 from contextlib import suppress

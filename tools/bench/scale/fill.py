@@ -55,7 +55,7 @@ AGE_MS = 3_600_000
 
 def fill(folders: list[Path], buckets: list[str], first: int, stop: int, size_bytes: int, kind: str = "small") -> None:
     """Write the files with these numbers to every node, in turn to each bucket. The nodes must not run, and must have
-    no files or chunks yet. kind: see `scale_rows.FILE_BYTES`."""
+    no files or chunks yet. kind: see `rows.FILE_BYTES`."""
     objects = Objects(buckets, range(first, stop), size_bytes, kind)
     view = RingView(decode_ring_state((folders[0] / RING_FILE).read_bytes())) if kind == "coded" else None
     nodes = [_identity_in(folder).node for folder in folders]

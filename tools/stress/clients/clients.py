@@ -7,8 +7,8 @@ http, https     each client stores, lists, reads, copies and deletes the same fi
 other, own      each client goes on while a node is killed and restarted: one that it does not use, and its own
 encrypted       the clients NAME-sse use SSE-C and SSE-S3, over HTTPS
 
-Clients are modules in tools/stress/clients/programs, listed in PROGRAMS. Those from PyPI, npm and conda-forge are installed
-for the test; those of the operating system are left out if they are missing, unless they are named.
+Clients are modules in tools/stress/clients/programs, listed in PROGRAMS. Those from PyPI, npm and conda-forge are
+installed for the test; those of the operating system are left out if they are missing, unless they are named.
 """
 
 import argparse

@@ -11,5 +11,5 @@ An empty one gets nodes only if it cannot be the mount point of a missing disk.
 
 Alternatives: one node with many disks would need a second layer of placement and repair, and still use one core.
 
-Tested on real processes and mounts in `tests/machine`.
+Tested on real processes and mounts in `tests/suites/machine`.
 """

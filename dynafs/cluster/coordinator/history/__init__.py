@@ -8,5 +8,5 @@ that does not drain (`writer`), so that they queue instead of competing.
 
 Alternatives: see docs/internals/versioning.md.
 
-Tested by tests/versions, and by the simulator's checker of version histories.
+Tested by tests/suites/versions, and by the simulator's checker of version histories.
 """

@@ -10,5 +10,6 @@ Nothing records the form of a chunk; whoever must know asks the holders (`presen
 
 Alternatives: Swift acknowledges at five fragments, which the loss of one machine would turn into three.
 
-Tested by the model in `tests/model`, and in the simulator, which checks after each fault what every chunk survives.
+Tested by the model in `tests/suites/model`, and in the simulator, which checks after each fault what every chunk
+survives.
 """

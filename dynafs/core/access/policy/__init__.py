@@ -8,7 +8,7 @@ or value that a later step of the request authorizes. Until then an Allow passes
 
 Alternatives: translating policies to another engine's language would leave the parser, which is most of the code.
 
-Tested by examples and properties in tests/access/policy.
+Tested by examples and properties in tests/core/access/policy.
 """
 
 from dynafs.core.access.policy.action_names import S3_ACTIONS, actions_named

@@ -5,7 +5,7 @@ Problem: the site signs a policy once; what a browser sends with it is the visit
 Rule: every field must meet a condition of the policy, and nothing is stored that no condition allows (`policy`, pure).
 `fields` reads what comes before the file, `upload` checks it and stores the file as it arrives.
 
-Tested: tests/s3/test_forms.py, with forms that boto3 signs.
+Tested: tests/http/s3/test_forms.py, with forms that boto3 signs.
 """
 
 from dynafs.http.s3.forms.upload import FormUploads, is_form

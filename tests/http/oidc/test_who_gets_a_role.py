@@ -1,0 +1,257 @@
+"""Patterns, the audience, and issuers that everyone shares. No test here may list providers while it has such an
+issuer, since the node would contact it."""
+
+import asyncio
+import re
+import shlex
+
+import pytest
+import pytest_asyncio
+from botocore.exceptions import ClientError
+
+from dynafs.api.oidc import ProviderSpec, RoleSpec
+from dynafs.api.spec import Spec
+from dynafs.errors import ServerRefused
+from tests.cli.in_process import dynafs
+from tests.http.oidc.site import Site, browser_at
+from tests.http.s3.conftest import TOKEN
+from tests.suites.contract.deployment import deploy
+from tests.support.oidc import CLIENT_SECRET, GUIDE, HOME_POLICY, RealProvider
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+GITHUB, GOOGLE = "https://token.actions.githubusercontent.com", "https://accounts.google.com"
+POD = "system:serviceaccount:jobs:"
+EVERYONE = {"sub": ("*",)}
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def running(tmp_path_factory):
+    async with deploy(tmp_path_factory.mktemp("roles"), 1) as nodes:
+        with RealProvider(nodes.url) as provider:
+            site = Site(nodes, provider)
+            await site.admin.put("docs", "a", b"x")
+            yield site
+
+
+@pytest_asyncio.fixture(loop_scope="module")
+async def site(running):
+    """The site with its own provider, and no roles."""
+    now = await running.admin.export_spec()
+    fresh = Spec(now.buckets, now.access_keys, {"default": running.provider.spec}, format=2)
+    await running.admin.apply_spec(fresh, prune=True)
+    return running
+
+
+async def outcome(site, *arguments) -> tuple[int, str]:
+    code, out, err = await dynafs(*arguments, "--token", TOKEN, url=site.nodes.url)
+    return code, out + err
+
+
+async def add_provider(site, issuer, **fields):
+    await site.admin.apply_spec(Spec(providers={"ci": ProviderSpec(issuer=issuer, client_id="dynafs", **fields)}))
+
+
+async def test_the_commands_of_the_guide_work(site, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "home.json").write_text(HOME_POLICY)
+    (tmp_path / "client-secret").write_text(CLIENT_SECRET)
+    (tmp_path / "client-secret").chmod(0o600)
+    await site.admin.put("home", "a", b"x")
+    for command in re.findall(r"^    dynafs (.+)", re.sub(r"https://\S+", site.provider.issuer, GUIDE), re.MULTILINE):
+        assert "warning" not in await site.run(*shlex.split(command))
+    session = await site.assume(await site.provider.id_token("u1"), "home")
+    assert await site.status(session, "home/alice/a", "PUT") == 201
+
+
+async def test_a_star_in_a_match_stays_literal_and_leads_to_patterns(site):
+    code, text = await outcome(site, "oidc", "role", "pods", "--match", f"sub={POD}*")
+    assert (code, text.count("use --like")) == (0, 1)
+    assert "use --like" in await site.run("key", "list")
+    await site.session(sub=f"{POD}*")
+    with pytest.raises(ClientError, match="--like"):
+        await site.session(sub=f"{POD}default")
+
+
+async def test_patterns_admit_what_fits_them(site, tmp_path):
+    await site.run("oidc", "role", "pods", "--match", "sub=old")
+    shown = await site.run("oidc", "role", "pods", "--like", f"sub={POD}*", "--like", "sub=[a]?${*}")
+    assert f"sub like {POD}*" in shown
+    for subject in (f"{POD}default", "[a]b*"):
+        await site.session(sub=subject)
+    for subject in ("old", f"x{POD}default", "system:serviceaccount:jobs2:a", "ab*", "[a]bc"):
+        assert await site.refusal(site.provider.signed(sub=subject, policy="pods")) == "AccessDenied"
+
+    await site.run("export", "-o", tmp_path / "spec.toml")
+    await site.run("oidc", "role", "pods", "--match", "sub=new")
+    assert await site.refusal(site.provider.signed(sub=f"{POD}default")) == "AccessDenied"
+    await site.run("apply", "-f", tmp_path / "spec.toml")
+    await site.session(sub=f"{POD}default")
+
+
+@pytest.mark.parametrize(
+    ("wide", "narrow"),
+    [
+        (RoleSpec(match={"sub": ("*",)}), RoleSpec(like={"sub": ("new*",)})),
+        (RoleSpec(like={"sub": ("old*",)}), RoleSpec(match={"sub": ("new",)})),  # all that an older client can say
+    ],
+)
+async def test_values_and_patterns_are_replaced_together(site, wide, narrow):
+    for role in wide, narrow, RoleSpec(name="renamed"):
+        await site.admin.apply_spec(Spec(roles={"pods": role}))
+    await site.session(sub="new")
+    assert await site.refusal(site.provider.signed(sub="old")) == "AccessDenied"
+
+
+async def test_removing_the_patterns_keeps_the_values(site):
+    for role in RoleSpec(match={"sub": ("new",)}, like={"sub": ("old*",)}), RoleSpec(like={}):
+        await site.admin.apply_spec(Spec(roles={"pods": role}))
+    await site.session(sub="new")
+    assert await site.refusal(site.provider.signed(sub="old", policy="pods")) == "AccessDenied"
+
+
+async def test_values_and_patterns_of_all_claims_must_hold(site):
+    await site.run("oidc", "role", "both", "--match", "sub=a", "--like", "sub=b*", "--match", "groups=staff")
+    for subject in ("a", "b1"):
+        await site.session(sub=subject, groups=["staff"])
+    for claims in ({"sub": "b1"}, {"sub": "c", "groups": ["staff"]}):
+        assert await site.refusal(site.provider.signed(**claims)) == "AccessDenied"
+    for pattern in ("${jwt:sub}", "${x"):
+        assert "no variables" in (await outcome(site, "oidc", "role", "both", "--like", f"sub={pattern}"))[1]
+
+
+async def test_an_export_without_the_newer_settings_does_not_name_them(site):
+    await site.run("oidc", "role", "all", "--everyone")
+    exported = await site.run("export", "--json")
+    assert not any(field in exported for field in ('"like"', "strict_audience", "open_to_world"))
+
+
+async def test_the_strict_audience_refuses_a_token_for_another_service(site):
+    await site.run("oidc", "role", "all", "--everyone", "--allow", "docs=read")
+    token = site.provider.signed(aud="https://api.example.com", azp="dynafs")
+    session = await site.assume(token)
+    await site.run("oidc", "set", "--strict-audience")
+    with pytest.raises(ClientError, match=r"InvalidIdentityToken.*strict audience"):
+        await site.assume(token)
+    assert await site.status(session, "docs/a") == 401
+    await site.session(aud=["account", "dynafs"], azp="other")
+
+
+async def test_a_busy_node_issues_sessions_by_the_latest_settings_of_the_provider(site, monkeypatch):
+    await site.run("oidc", "role", "all", "--everyone", "--allow", "docs=read")
+    await site.session()
+    monkeypatch.setattr("dynafs.http.oidc.identities.LISTINGS_MAX", 0)
+    await site.run("oidc", "set", "--role-claim", "roles")
+    assert await site.status(await site.session(), "docs/a") == 200
+    await site.run("oidc", "set", "--strict-audience")
+    with pytest.raises(ClientError, match="strict audience"):
+        await site.session(aud="https://api.example.com", azp="dynafs")
+    await site.run("oidc", "set", "--no-strict-audience")
+    await site.session(aud="https://api.example.com", azp="dynafs")
+
+
+async def test_a_busy_node_knows_a_new_provider_at_once(site, monkeypatch):
+    monkeypatch.setattr("dynafs.http.oidc.identities.LISTINGS_MAX", 0)
+    spec, role = ProviderSpec(issuer=site.provider.issuer, client_id="public"), RoleSpec(provider="new", match=EVERYONE)
+    await site.admin.apply_spec(Spec(providers={"new": spec}, roles={"all": role}))
+    await site.session(aud="public")
+    async with browser_at(site.nodes.url) as browser:
+        assert (await browser.post(f"{site.nodes.url}/v1/login/new")).status == 200
+
+
+async def test_a_login_shares_no_listing_of_roles_that_began_before_it(site, monkeypatch):
+    services, has_listed, may_end = site.nodes.cluster.nodes["n1"].services, asyncio.Event(), asyncio.Event()
+    stamps, all_roles = services.access_keys.stamps, services.roles.all
+
+    async def stamps_late(prefix=""):
+        monkeypatch.setattr(services.access_keys, "stamps", stamps)
+        found = await stamps(prefix)
+        has_listed.set()
+        await may_end.wait()
+        return found
+
+    monkeypatch.setattr(services.access_keys, "stamps", stamps_late)
+    earlier = asyncio.create_task(all_roles())
+    await has_listed.wait()
+    await site.admin.apply_spec(Spec(roles={"all": RoleSpec(match=EVERYONE, grants={"docs": ("read",)})}))
+    monkeypatch.setattr(services.roles, "all", lambda: may_end.set() or all_roles())
+    assert await site.status(await site.session(), "docs/a") == 200
+    await earlier
+
+
+@pytest.mark.parametrize(
+    ("issuer", "who"),
+    [
+        (GITHUB, ["--everyone"]), (GITHUB, ["--match", "ref=refs/heads/main"]), (GITHUB, ["--like", "sub=repo:acme*"]),
+        (GITHUB, ["--like", "sub=repo:*:ref:refs/heads/main"]), (GOOGLE, ["--match", "hd=*"]),
+        (GOOGLE, ["--like", "email=*example.com"]), ("https://gitlab.com", ["--match", "aud=dynafs"]),
+        (GITHUB, ["--like", "workflow_ref=*/.github/workflows/deploy.yml@refs/heads/main"]),
+    ],
+)  # fmt: skip
+async def test_a_role_for_the_whole_world_needs_a_confirmation(site, issuer, who):
+    await add_provider(site, issuer)
+    command = ("oidc", "role", "deploy", "--provider", "ci", *who)
+    code, text = await outcome(site, *command)
+    assert (code, "--open-to-world" in text) == (1, True)
+    assert "deploy" not in await site.run("key", "list")
+    await site.run(*command, "--open-to-world")
+    await site.run(*command, "--allow", "docs=read")
+    assert "anyone in the world can get the role deploy" in await site.run("key", "list")
+
+
+@pytest.mark.parametrize(
+    ("issuer", "who"),
+    [
+        (GITHUB, ["--match", "repository_owner_id=65", "--like", "ref=*"]), (GITHUB, ["--like", "sub=repo:acme/*"]),
+        (f"{GITHUB}/acme", ["--everyone"]), (GOOGLE, ["--like", "email=*@example.com"]), (GOOGLE, []),
+    ],
+)  # fmt: skip
+async def test_a_role_for_ones_own_people_needs_none(site, issuer, who):
+    await add_provider(site, issuer)
+    assert "warning" not in await site.run("oidc", "role", "deploy", "--provider", "ci", *who)
+
+
+async def test_a_provider_that_would_open_a_stored_role_needs_a_confirmation(site):
+    await site.admin.apply_spec(Spec(roles={"deploy": RoleSpec(provider="ci", match={"sub": ("*",)})}))
+    with pytest.raises(ServerRefused, match="anyone in the world can get the role deploy"):
+        await add_provider(site, GITHUB)
+    await add_provider(site, GITHUB, open_to_world=True)
+    code, text = await outcome(site, "status")
+    assert (code, "anyone in the world can get the role deploy" in text) == (1, True)
+    assert "anyone" not in (await outcome(site, "ring", "check"))[1]
+
+
+async def test_a_role_is_not_open_between_the_steps_of_a_spec(site):
+    await add_provider(site, "https://ci.example.com")
+    await site.run("oidc", "role", "deploy", "--provider", "ci", "--everyone")
+    narrowed = {"deploy": RoleSpec(provider="ci", match={"repository_owner_id": ("65",)})}
+    moved = {"ci": ProviderSpec(issuer=GITHUB, client_id="dynafs")}
+    with pytest.raises(ServerRefused, match="narrow the role deploy first"):
+        await site.admin.apply_spec(Spec(providers=moved, roles=narrowed))
+    await site.admin.apply_spec(Spec(roles=narrowed))
+    await site.admin.apply_spec(Spec(providers=moved, roles=narrowed))
+
+
+@pytest.mark.parametrize("tenant", ["common", "organizations", "{tenantid}"])
+async def test_an_issuer_for_several_tenants_is_refused(site, tenant):
+    with pytest.raises(ServerRefused, match="your own tenant"):
+        await add_provider(site, f"https://login.microsoftonline.com/{tenant}/v2.0")
+
+
+async def test_a_role_by_email_at_entra_id_has_a_warning(site):
+    await add_provider(site, "https://login.microsoftonline.com/0000/v2.0")
+    assert "verified" in await site.run("oidc", "role", "boss", "--provider", "ci", "--match", "email=a@example.com")
+
+
+async def test_asking_for_the_role_of_others_is_refused(site):
+    await site.admin.apply_spec(
+        Spec(roles={"all": RoleSpec(match=EVERYONE), "boss": RoleSpec(match={"sub": ("boss",)})})
+    )
+    await site.session("all")
+    assert await site.refusal(site.provider.signed(), "boss") == "AccessDenied"
+
+
+async def test_user_with_too_many_roles_is_told_so(site, monkeypatch):
+    monkeypatch.setattr("dynafs.http.oidc.identities.ROLES_MAX", 1)
+    await site.admin.apply_spec(Spec(roles={name: RoleSpec(match=EVERYONE) for name in ("first", "second")}))
+    with pytest.raises(ClientError, match="2 roles match this user"):
+        await site.session()

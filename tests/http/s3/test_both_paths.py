@@ -1,0 +1,288 @@
+"""The fast path and the general one cannot be told apart. Two nodes get the same bytes; one has a rate limit that is
+never reached, which turns its fast path off."""
+
+import asyncio
+import json
+import random
+import re
+import sys
+from base64 import b64encode
+from contextlib import asynccontextmanager
+from hashlib import md5
+from typing import ClassVar
+
+import msgspec
+import pytest
+from multidict import CIMultiDict, CIMultiDictProxy
+
+from dynafs.core.access import AccessKey
+from dynafs.http.request import ClientRequest
+from dynafs.local.observe import metrics
+from tests.http.s3.conftest import DOMAIN, SECRET, SINGLE, TOKEN
+from tests.http.s3.raw_requests import SIGNERS, Raw, signed
+from tests.http.s3.test_fast_path_writes import head_of
+from tests.http.test_fast_path_reads import next_response, responses
+from tests.support.local_cluster import LocalCluster
+from tests.support.ports import free_port
+from tests.support.waiting import WAIT_S_MAX
+
+pytestmark = [pytest.mark.everyday, pytest.mark.usefixtures("no_refusal_delay")]
+
+BODY, PAGE = b"some contents", f"http://{DOMAIN}"
+ETAG, CLIENT, BANNED = f'"{md5(BODY).hexdigest()}"', "192.0.2.7", "198.51.100.9"
+FOR = ("X-Forwarded-For", CLIENT)
+#: What is added to a request after it was signed.
+ON_THE_WAY = {
+    "nothing": [],
+    "nginx": [("X-Forwarded-Proto", "https"), FOR],
+    "caddy": [("Via", "2.0 Caddy"), ("Te", "trailers"), FOR, ("X-Forwarded-Host", DOMAIN)],
+    "haproxy": [("x-forwarded-for", BANNED), ("x-forwarded-for", CLIENT)],
+    "tracing": [("traceparent", f"00-{'1' * 32}-{'2' * 16}-01"), ("tracestate", ""), ("x_request.id", "7")],
+    "browser": [
+        ("Connection", "keep-alive"), ("sec-ch-ua", '"Chromium";v="140"'), ("Origin", PAGE), ("Referer", PAGE),
+        ("Sec-Fetch-Site", "same-origin"), ("Sec-Fetch-Mode", "cors"), ("Sec-Fetch-Dest", "empty"),
+        ("Cookie", "theme=" + "x" * 1200),
+    ],
+}  # fmt: skip
+#: Each changes the outcome of some request.
+HEEDED = [
+    ("X-Forwarded-For", BANNED), ("X-Forwarded-For", "nobody"), ("X-Forwarded-Proto", "http"), ("Referer", "banned"),
+    ("User-Agent", "me"), ("Origin", "http://other.example"), ("Sec-Fetch-Site", "cross-site"), ("Range", "bytes=1-4"),
+    ("Range", "bytes=99-"), ("If-Match", ETAG), ("If-Match", '"x"'), ("If-None-Match", ETAG), ("If-None-Match", "*"),
+    ("If-Range", '"other"'), ("If-Modified-Since", "Fri, 01 Jan 2100 00:00:00 GMT"), ("Cache-Control", "max-age=5"),
+    ("If-Unmodified-Since", "Sat, 01 Jan 2000 00:00:00 GMT"), ("Content-Type", "a/b"), ("Content-Type", ""),
+    ("Content-Encoding", "gzip"), ("Content-Range", "bytes 0-1/9"), ("X-Meta-A", "b"), ("X-Amz-Meta-File_Name", "b"),
+    ("Content-MD5", b64encode(md5(BODY).digest()).decode()), ("Digest", "md5=x"), ("X-Amz-Acl", "private"),
+    ("X-Amz-Tagging", "a=b"), ("X-Amz-Checksum-Mode", "ENABLED"), ("X-Amz-Sdk-Checksum-Algorithm", "CRC32"),
+    ("X-Amz-Expected-Bucket-Owner", "other"), ("X-Amz-If-Match-Size", "1"), ("X-Http-Method-Override", "POST"),
+    ("X-Amz-Server-Side-Encryption-Customer-Algorithm", "AES256"), ("X-Minio-Extract", "true"), ("Trailer", "Digest"),
+    ("X-Dynafs-Session", "x"), ("X-Dynafs-Encryption", "x"), ("Idempotency-Key", "a b"),
+]  # fmt: skip
+#: All that the fast path serves.
+KINDS = [
+    *((method, "/v1/files/{bucket}/{key}") for method in ("PUT", "GET", "HEAD")),
+    *((method, "/{bucket}/{key}") for method in ("PUT", "GET", "HEAD", "DELETE")),
+    ("GET", "/{bucket}?delimiter=%2F&max-keys=2"),
+    ("GET", "/{bucket}?encoding-type=url&list-type=2&prefix="),
+]
+_ON_AAA = {"Principal": "*", "Resource": ["arn:aws:s3:::aaa", "arn:aws:s3:::aaa/*"]}
+STATEMENTS = [
+    {**_ON_AAA, "Effect": "Deny", "Action": "s3:*", "Condition": {"IpAddress": {"aws:SourceIp": BANNED}}},
+    {**_ON_AAA, "Effect": "Deny", "Action": "s3:*", "Condition": {"StringEquals": {"aws:Referer": "banned"}}},
+    {**_ON_AAA, "Effect": "Allow", "Action": "s3:GetObject", "Condition": {"Bool": {"aws:SecureTransport": "true"}}},
+]
+#: Request ids, stamps, version ids and times.
+_VARYING = re.compile(
+    r"n1-[0-9a-f]+|[0-9a-f]{16}-[\w-]+|\w{3}, \d\d \w{3} .{13} GMT|\d{4}-\d\d-\d\dT[\d:.]+Z"
+    r'|\b[0-9a-f]{48}\b|"sequencer":"[^"]*"'
+)
+
+
+def request(method, target, fields=(), added=(), scheme="v4", body=BODY) -> Raw:
+    """Return a request of either API. scheme: empty for no key."""
+    body = body if method == "PUT" else b""
+    if scheme and not target.startswith("/v1/"):
+        raw = signed(scheme, method, target, dict(fields), body)
+    else:
+        key = [("Authorization", f"Bearer tester.{SECRET}")] if scheme else []
+        raw = Raw.of(method, PAGE + target, [*key, *fields], body)
+    return raw._replace(headers=(*raw.headers, *added))
+
+
+class Node:
+    """One of the two."""
+
+    def __init__(self, path, read_buckets=(), **http):
+        self.site_port, self.traced = free_port(), []
+        self.port, self.audit_log = free_port(), path / "audit.log"
+        self.cluster = LocalCluster(
+            path,
+            **SINGLE,
+            http={"token": TOKEN, "trusted_proxies": ("127.0.0.1",), **http},
+            s3={"listen": f"127.0.0.1:{self.port}", "allowed_origins": (PAGE,)},
+            website={"listen": f"127.0.0.1:{self.site_port}"},
+            audit={"path": str(self.audit_log), "reads": True, "read_buckets": read_buckets},
+        )
+
+    async def start(self):
+        await self.cluster.launch("n1")
+        self.services = self.cluster.nodes["n1"].services
+        self.services.request_tap.subscribe(self.traced.append)
+        await self.services.access_keys.store(AccessKey(id="tester", grants={"*": ("admin",)}), SECRET)
+        for target, body in (
+            ("/aaa", b""),
+            ("/aaa?policy", json.dumps({"Version": "2012-10-17", "Statement": STATEMENTS}).encode()),
+            ("/bbb", b""),
+            ("/bbb?versioning", b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"),
+        ):
+            assert "HTTP/1.1 20" in await self.send(request("PUT", target, body=body))
+
+    async def send(self, raw):
+        """Return the response, without what varies. The length of an S3 error depends on the id of its request."""
+        port = self.cluster.http_ports["n1"] if raw.path.startswith("/v1/") else self.port
+        text = _VARYING.sub("", b"\n".join(await responses(port, head_of(raw) + raw.body, waits=True)).decode())
+        return re.sub("Content-Length: .*", "", text) if "<RequestId>" in text else text
+
+    def lines(self, suffix=""):
+        return [*map(json.loads, self.audit_log.with_name(f"audit.log{suffix}").read_text().splitlines())]
+
+    async def is_fast(self, raw):
+        before = metrics.REGISTRY.get_sample_value("dynafs_http_fast_path_requests_total")
+        await self.send(raw)
+        return metrics.REGISTRY.get_sample_value("dynafs_http_fast_path_requests_total") > before
+
+    @asynccontextmanager
+    async def events(self):
+        """Yield a list that has the events of `aaa` in the end."""
+        reader, writer = await asyncio.open_connection("127.0.0.1", self.port, limit=1 << 20)
+        writer.write(head_of(request("GET", "/aaa?events=s3%3AObjectCreated%3A%2A&events=s3%3AObjectRemoved%3A%2A")))
+        assert b" 200 " in await reader.readuntil(b"\r\n\r\n")
+        try:
+            yield (found := [])
+            await self.send(request("PUT", "/aaa/the-end"))
+            stream = await asyncio.wait_for(reader.readuntil(b"the-end"), WAIT_S_MAX)
+            found += re.findall('.*"eventName".*', _VARYING.sub("", stream.decode()))
+        finally:
+            writer.close()
+
+
+@pytest.fixture
+async def nodes(tmp_path):
+    both = Node(tmp_path / "fast"), Node(tmp_path / "general", requests_per_s_per_key_max=1_000_000)
+    for node in both:
+        await node.start()
+    yield both
+    for node in both:
+        await node.cluster.stop()
+
+
+def generated(rng):
+    """Yield each heeded header in each kind of request that would succeed without it, and mixtures that may not. After
+    a write comes a read of what is stored."""
+    cases = [(kind, [field], rng.choice(("aaa", "bbb")), "v4") for kind in KINDS for field in HEEDED]
+    for _ in range(120):
+        bucket, scheme = rng.choice(("aaa", "aaa", "bbb", "none")), rng.choice(("", *SIGNERS))
+        cases.append((rng.choice(KINDS), rng.sample(HEEDED, rng.randrange(3)), bucket, scheme))
+    for (method, target), fields, bucket, scheme in rng.sample(cases, len(cases)):
+        name, added = {"bucket": bucket, "key": rng.choice(("k", "d/a%20b"))}, rng.choice([*ON_THE_WAY.values()])
+        yield request(method, target.format(**name), fields, added, scheme, rng.choice((BODY, BODY, b"other", b"")))
+        if method in ("PUT", "DELETE"):
+            yield request("GET", "/{bucket}/{key}".format(**name), [("X-Amz-Checksum-Mode", "ENABLED")])
+
+
+def comparable(entry):
+    """Return a trace or an audit line without what varies. An S3 error has the id of its request."""
+    fields = msgspec.to_builtins(entry) | {"duration_ms": 0, "queued_ms": 0, "time": ""}
+    return _VARYING.sub("", json.dumps(fields if fields["status"] < 400 else fields | {"sent_bytes": 0}))
+
+
+async def test_generated_requests_have_the_same_effects(nodes, rng: random.Random, monkeypatch) -> None:
+    """The same responses, stored objects, events, traces and audit lines."""
+    monkeypatch.setattr("dynafs.http.access.audit.REFUSAL_LINES_MAX", 10_000)
+    (fast, general), requests, before = nodes, [*generated(rng)], metrics.http.fast_path_count
+    traced_count = len(fast.traced)
+    async with fast.events() as fast_events, general.events() as general_events:
+        for raw in requests:
+            assert await fast.send(raw) == await general.send(raw), raw
+            assert comparable(fast.traced[-1]) == comparable(general.traced[-1]), raw
+        assert len(fast.traced) == len(general.traced) == traced_count + len(requests)
+    assert len(requests) / 2 < metrics.http.fast_path_count - before < len(requests)
+    assert fast_events == general_events
+    assert CLIENT in "".join(fast_events)
+    for node in nodes:
+        await node.cluster.stop()
+    for log in ("", ".reads"):
+        fast_lines, general_lines = ([*map(comparable, node.lines(log))] for node in nodes)
+        assert fast_lines == general_lines
+        assert len(fast_lines) > 3 * len(HEEDED)
+
+
+async def test_what_other_signers_and_hosts_change_is_the_same(nodes) -> None:
+    fast, general = nodes
+    for raw in (
+        request("PUT", "/aaa/k?content-type=Some.Class", added=[("Content-Type", "a/b")], scheme="v4-query"),
+        request("GET", "/aaa/k", [("Content-Length", "0")]).with_header("Content-Length"),
+        request("DELETE", "/aaa/k", [("Content-Length", "0")]).with_header("Content-Length"),
+        signed("v4", "GET", "/aaa/k", host="s3.minio.localhost"),
+    ):
+        assert await fast.send(raw) == await general.send(raw), raw
+        assert await fast.is_fast(raw), raw
+
+
+async def test_proxies_browsers_and_tracers_get_the_fast_path(nodes) -> None:
+    fast, general = nodes
+    for added in ON_THE_WAY.values():
+        for method, target in KINDS:
+            raw = request(method, target.format(bucket="aaa", key="k"), added=added)
+            assert (await fast.is_fast(raw), await general.is_fast(raw)) == (True, False), raw
+
+
+async def test_requests_on_the_general_path_do_not_slow_the_reads_that_follow(nodes) -> None:
+    reader, writer = await asyncio.open_connection("127.0.0.1", nodes[0].port)
+    before = metrics.http.fast_path_count
+    for target in ("/aaa?location", "/aaa/k", "/aaa/k?tagging", "/aaa/k?_=1", "/aaa/refused", "/aaa/k"):
+        writer.write(head_of(request("GET", target, scheme="" if "refused" in target else "v4")))
+        await next_response(reader, "GET")
+    writer.close()
+    assert metrics.http.fast_path_count == before + 3
+
+
+class Watched(CIMultiDictProxy):
+    """Headers that note the functions which look up each name, and those that go through all of them."""
+
+    names: ClassVar[dict[str, set]] = {}
+    scans: ClassVar[set[str]] = set()
+
+
+def _watch(method, *, is_scan):
+    def watched(self, *arguments):
+        if is_scan:
+            Watched.scans.add(sys._getframe(1).f_code.co_name)
+        else:
+            Watched.names.setdefault(arguments[0].lower(), set()).add(sys._getframe(1).f_code)
+        return getattr(CIMultiDictProxy, method)(self, *arguments)
+
+    setattr(Watched, method, watched)
+
+
+for _method in ("get", "getall", "getone", "__getitem__", "__contains__"):
+    _watch(_method, is_scan=False)
+for _method in ("__iter__", "keys", "items", "values", "copy"):
+    _watch(_method, is_scan=True)
+#: They find only the names in tables from which the fast path makes its lists.
+SCANS_BY_TABLE = {"check_fields", "header_fields_of", "user_metadata_of"}
+
+
+async def test_fast_path_ignores_no_header_that_the_general_one_reads(nodes, monkeypatch) -> None:
+    """If this fails, read the header in code that both share, or give its name to the request's `SectionParser`."""
+    (fast, general), make = nodes, ClientRequest.__init__
+
+    def watching(self, message, *others):
+        make(self, message._replace(headers=Watched(CIMultiDict(message.headers))), *others)
+
+    async def reads(node, raw):
+        await node.send(request("PUT", "/aaa/k"))
+        Watched.names, Watched.scans = {}, set()
+        await node.send(raw)
+        return {name: set(readers) for name, readers in Watched.names.items()}, Watched.scans.copy()
+
+    monkeypatch.setattr(ClientRequest, "__init__", watching)
+    monkeypatch.setattr("dynafs.http.fast_path.header_section.CIMultiDictProxy", Watched)
+    added = ON_THE_WAY["browser"] + ON_THE_WAY["nginx"]  # too long for the cache of sections
+    for method, template in KINDS:
+        target = template.format(bucket="aaa", key="k")
+        raw = request(method, target, added=added)
+        (names, scans), (fast_names, fast_scans) = await reads(general, raw), await reads(fast, raw)
+        assert "x-forwarded-for" in names
+        assert scans - fast_scans <= SCANS_BY_TABLE, (method, target)
+        for name in names.keys() - fast_names.keys():
+            with_it = request(
+                method,
+                target,
+                [(name, "bytes=0-1" if name == "range" else "1")],
+                [one for one in added if one[0].lower() != name],
+            )
+            # By the same functions: a signature reads whatever it covers.
+            is_read = names[name] <= (await reads(fast, with_it))[0].get(name, set())
+            is_read |= name == "range" and name in Watched.names  # each path has its own code for that
+            assert is_read or not await fast.is_fast(with_it), f"the fast path ignores {name} in {method} {target}"

@@ -1,0 +1,106 @@
+"""`tools/dev`, the one door for developers."""
+
+import os
+import re
+import runpy
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[3]
+DEV = ROOT / "tools/dev"
+
+
+def run(*arguments: str, **variables: str) -> subprocess.CompletedProcess[str]:
+    """Run tools/dev as a user does."""
+    command, environment = [sys.executable, DEV, *arguments], {**os.environ, **variables}
+    return subprocess.run(command, capture_output=True, text=True, check=False, env=environment)
+
+
+def listed_commands() -> set[str]:
+    """Return what the help offers, such as `test`, `lock audit` and `stress faults`."""
+    commands = set(re.findall(r"^    tools/dev ([a-z]+(?: [a-z]+)?)", run("--help").stdout, re.MULTILINE))
+    for group in ("stress", "bench"):
+        commands |= {f"{group} {name}" for name in re.findall(r"^    ([\w-]+) +\w", run(group).stdout, re.MULTILINE)}
+    return commands
+
+
+@pytest.fixture
+def dev(monkeypatch):
+    """The names that the script defines."""
+    monkeypatch.syspath_prepend(DEV.parent)
+    return runpy.run_path(str(DEV))
+
+
+def test_help_lists_every_command_with_a_tool_behind_it(dev) -> None:
+    """No command is hidden, and none leads nowhere."""
+    named = {f"{group} {name}": tool for group, tools in dev["GROUPS"].items() for name, (tool, _) in tools.items()}
+    tools = dev["COMMANDS"] | named
+    assert listed_commands() == {*tools, *dev["GROUPS"], "shell"}
+    for tool in tools.values():
+        path = ROOT / (tool.split()[1].replace(".", "/") if tool.startswith("-m") else tool.split()[0])
+        assert path.with_suffix(".py").exists() or (path / "__main__.py").exists(), tool
+
+
+def test_unknown_command_is_refused() -> None:
+    """Exit code 2, and where to look."""
+    refused = run("tset")
+    assert refused.returncode == 2
+    assert "'tset'" in refused.stderr
+    assert "--help" in refused.stderr
+
+
+@pytest.mark.parametrize("group", ["stress", "bench"])
+def test_names_are_listed_without_installing_anything(group, tmp_path) -> None:
+    """Asked for, or after an unknown name."""
+    venv = str(tmp_path / "venv")
+    bare, asked, refused = (run(group, *words, DYNAFS_VENV=venv) for words in ([], ["--help"], ["grwoth"]))
+    assert (bare.returncode, asked.returncode, refused.returncode) == (0, 0, 2)
+    assert "    growth " in bare.stdout
+    assert asked.stdout == bare.stdout
+    assert "'grwoth'" in refused.stderr
+    assert bare.stdout in refused.stderr
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_every_command_of_0_2_0_leads_to_a_tool(dev) -> None:
+    """With its arguments."""
+    stress = (
+        "page faults growth setup upgrade transfers undo strangers locks containers deploy memory api clients minio"
+    )
+    bench = "growth overload ring list policies versions mirror collect idle"
+    others = "cluster test fix screenshots docs sim model races fuzz bench profile lock test-dependencies audit release"
+    old = [*(f"test-{name}" for name in stress.split()), *(f"bench-{name}" for name in bench.split()), *others.split()]
+    for command in old:
+        _, arguments = dev["find_tool"](dev["present_form"]([command, "--seed", "1"]))
+        assert arguments[-2:] == ["--seed", "1"], command
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("test-faults refill", "stress faults refill"),
+        ("test-page -k upload", "test tests/http/page -k upload"),
+        ("bench --cases repair --peers", "bench peers --cases repair"),
+        ("bench --scale 10,100", "bench scale 10,100"),
+        ("bench --against HEAD~1", "bench native --against HEAD~1"),
+    ],
+)
+def test_command_line_of_0_2_0_is_translated(dev, old, new) -> None:
+    """And the present form is left alone."""
+    assert dev["present_form"](old.split()) == dev["present_form"](new.split()) == new.split()
+
+
+def test_old_command_runs_and_names_its_present_form() -> None:
+    """In one line, on standard error."""
+    answer = run("model", "--help")
+    assert (answer.returncode, answer.stderr) == (0, "tools/dev: this command is now `tools/dev sim model --help`\n")
+    assert "--plant" in answer.stdout
+
+
+def test_help_of_lock_leaves_the_lock_files_alone() -> None:
+    before = {path: path.read_bytes() for path in (ROOT / "tools/requirements").iterdir()}
+    assert "--upgrade" in run("lock", "--help").stdout
+    assert {path: path.read_bytes() for path in before} == before

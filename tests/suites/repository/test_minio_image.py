@@ -1,0 +1,125 @@
+"""The scripts of the Dockerfile's target minio. `tools/dev stress containers` runs them in the image."""
+
+import os
+import shutil
+import subprocess
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from dynafs.config.endpoint import ENDPOINT_FILE, MANAGED_FOLDER, Endpoint
+from dynafs.http.s3.probes import READINESS
+from dynafs.local.storage.directory import LOCK_FILE
+from tests.support.ports import free_port
+
+pytestmark = pytest.mark.everyday
+
+SCRIPTS = Path(__file__).parents[3] / "configs/minio-image"
+needs_curl = pytest.mark.skipif(not shutil.which("curl"), reason="needs curl")
+
+
+class Image:
+    """The scripts, beside stand-ins for the programs that would start a node, wait, or see other tests' nodes."""
+
+    def __init__(self, folder):
+        self.programs, self.data = folder / "bin", folder / "data"
+        self.programs.mkdir()
+        self.replace("dynafs", 'printf "%s\\n" "$PPID" "$@"; exit 7')
+        self.replace("sleep", "")
+        self.replace("seq", "echo 1 2 3 4")
+        self.replace("find", "")
+
+    def replace(self, program, script):
+        (self.programs / program).write_text(f"#!/bin/sh\n{script}\n")
+        (self.programs / program).chmod(0o755)
+
+    def run(self, script, *arguments):
+        variables = {"PATH": f"{self.programs}:{SCRIPTS}:{os.environ['PATH']}", "DYNAFS_DATA": str(self.data)}
+        # Docker hands its own proxy to every container.
+        variables["http_proxy"] = f"http://127.0.0.1:{free_port()}"
+        command = [SCRIPTS / script, *arguments]
+        return subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
+
+
+class Probe(BaseHTTPRequestHandler):
+    """Answers with the server's `statuses` in turn, and then keeps to the last."""
+
+    def do_GET(self):
+        self.server.paths.append(self.path)
+        self.send_response(self.server.statuses[: len(self.server.paths)][-1])
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def image(tmp_path):
+    return Image(tmp_path)
+
+
+@pytest.fixture
+def node():
+    with HTTPServer(("127.0.0.1", 0), Probe) as server:
+        server.statuses, server.paths = [200], []
+        threading.Thread(target=server.serve_forever, args=[0.01]).start()
+        yield server
+        server.shutdown()
+
+
+def record(data, port):
+    """Write where a node listens. Its other addresses lead nowhere."""
+    nowhere = f"http://127.0.0.1:{free_port()}"
+    endpoint = Endpoint(nowhere, f"http://127.0.0.1:{port}", public_url=nowhere, public_s3_url=nowhere)
+    (data / MANAGED_FOLDER).mkdir(parents=True)
+    (data / MANAGED_FOLDER / ENDPOINT_FILE).write_bytes(msgspec.json.encode(endpoint))
+
+
+@pytest.mark.parametrize("start", ["minio", "docker-entrypoint.sh", "docker-entrypoint.sh minio"])
+@pytest.mark.parametrize("arguments", [["server", "/my data", "/data{1...4}", "minio"], ["--version"], []])
+def test_every_start_becomes_the_command(image, start, arguments):
+    """No shell stays between Docker and the node, where it would keep signals from it."""
+    done = image.run(*start.split(), *arguments)
+    assert (done.returncode, done.stdout.splitlines()) == (7, [str(os.getpid()), "minio", *arguments])
+
+
+@needs_curl
+@pytest.mark.parametrize("words", ["ready local", "ready local --insecure"])
+def test_health_check_waits_until_the_node_is_ready(image, node, words):
+    node.statuses = [503, 503, 200]
+    record(image.data, node.server_port)
+    assert image.run("mc", *words.split()).returncode == 0
+    assert len(node.paths) == 3
+    assert set(node.paths) <= READINESS
+
+
+@needs_curl
+def test_health_check_finds_a_node_in_another_directory(image, node, tmp_path):
+    other = tmp_path / "my export"
+    record(other, node.server_port)
+    image.replace("find", f"printf '%s\\n' '{other}/index/LOCK' '{other / LOCK_FILE}'")
+    assert image.run("mc", "ready", "local").returncode == 0
+    assert len(node.paths) == 1
+
+
+@needs_curl
+@pytest.mark.parametrize("state", ["not ready", "stopped", "never started"])
+def test_health_check_fails_and_says_why(image, node, state):
+    node.statuses = [503]
+    if state != "never started":
+        record(image.data, node.server_port if state == "not ready" else free_port())
+    done = image.run("mc", "ready", "local")
+    assert (done.returncode, done.stdout) == (1, "")
+    assert {"not ready": "503", "stopped": "curl: (7)", "never started": "no node"}[state] in done.stderr
+
+
+@pytest.mark.parametrize("words", ["", "ready", "ready other", "mb local/a", "alias set local http://a user hunter22"])
+def test_mc_refuses_any_other_use(image, node, words):
+    record(image.data, node.server_port)
+    done = image.run("mc", *words.split())
+    assert (done.returncode, done.stdout, node.paths) == (2, "", [])
+    assert "dynafs mb" in done.stderr
+    assert "hunter22" not in done.stderr

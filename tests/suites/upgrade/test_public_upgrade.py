@@ -1,0 +1,51 @@
+"""Closing public access while a node still runs an earlier release."""
+
+import asyncio
+import time
+
+import pytest
+from aiohttp import ClientSession
+
+from dynafs.client import DynafsClient
+from dynafs.objects.catalog.access_keys import LIFETIME_S
+from tests.http.s3.conftest import S3Client
+from tests.support.policy_documents import document, statement
+from tests.support.processes import PatientCluster
+from tests.support.releases import release
+
+BUCKETS = ["acl", "policy"]
+
+
+@pytest.fixture
+async def nodes(tmp_path):
+    made = PatientCluster(tmp_path / "cluster", 2, has_s3=True)
+    yield made
+    await made.stop()
+
+
+async def public_at(url):
+    async with ClientSession() as session:
+        return [bucket for bucket in BUCKETS if (await session.head(f"{url}/{bucket}/f")).ok]
+
+
+@pytest.mark.parametrize("commit", ["9cba1069", "cec9fe5e"])
+async def test_old_node_refuses_visitors_after_a_new_one_has_closed(nodes, tmp_path, commit):
+    await nodes.launch("n1", source=release(commit, tmp_path))
+    await nodes.launch("n2")
+    await nodes.wait_ready()
+    async with DynafsClient(nodes.url("n2"), is_ring_aware=False) as client:
+        await asyncio.gather(*(client.put(bucket, "f", b"x") for bucket in BUCKETS))
+        made = await client.make_key("s3", grants={"*": ("admin",)})
+        old = S3Client(nodes.s3_url("n1"), made.key.id, made.secret)
+        await old.put_bucket_acl(Bucket="acl", ACL="public-read")
+        await old.put_bucket_policy(Bucket="policy", Policy=document(statement(resource="policy/*")))
+        assert await public_at(nodes.s3_url("n1")) == BUCKETS
+        assert [one.bucket for one in (await client.public_access()).entries] == BUCKETS
+        await client.close_public_access()
+        deadline_s = time.monotonic() + LIFETIME_S
+        while (asked_s := time.monotonic()) and await public_at(nodes.s3_url("n1")):
+            assert asked_s < deadline_s
+            await asyncio.sleep(0.1)
+        assert await public_at(nodes.s3_url("n2")) == []
+        assert (await old.get_object(Bucket="policy", Key="f"))["Body"] == b"x"
+        await old.close()
