@@ -1,53 +1,25 @@
 """Which tests `tools/dev test --changed` adds: all those of the packages that differ from main."""
 
-import inspect
+import re
 import subprocess
 from functools import cache
 from pathlib import Path
 
-from dynafs.sim.planting import load_plants
+from dynafs.aliases import MOVED
 
 ROOT = Path(__file__).parents[2]
 #: The beginnings of the paths on which any test can depend.
 SHARED = ("pyproject.toml", "tests/conftest.py", "tests/support/", "tools/requirements/dev.txt")
-#: {package or folder: the folders that test it, beside the one of its own name}
-TESTED_BY = {
-    "access": ("contract", "oidc"),
-    "admin": ("cli", "recovery"),
-    "background": ("recovery", "s3"),
-    "catalog": ("contract", "versions"),
-    "causality": ("sim",),
-    "certificates": ("http",),
-    "cli": ("machine", "migration", "transfers"),
-    "client": ("transfers",),
-    "config": ("cli",),
-    "configs": ("repository", "machine"),
-    "docs": ("repository",),
-    "errors": ("http",),
-    "events": ("contract",),
-    "filesystem": ("transfers",),
-    "gateway": ("contract", "s3"),
-    "http": ("contract", "page", "s3", "website"),
-    "listening": ("contract",),
-    "membership": ("recovery", "upgrade"),
-    "member_finder.py": ("cluster", "membership"),
-    "node.py": ("cluster", "membership"),
-    "ports": ("storage", "peers"),
-    "runtime.py": ("cli", "cluster"),
-    "services": ("admin",),
-    "storage": ("recovery", "upgrade"),
-    "system.py": ("machine",),
-    "threads": ("http", "peers"),
-    "tools": ("repository",),
-    "wire": ("compatibility", "upgrade"),
-}
+#: Their subfolders are the packages.
+GROUPS = (*MOVED, "background", "admin")
+SIMULATED = (*GROUPS, "services", "config")
+REPOSITORY = "tests/suites/repository/"
 
 
-@cache
-def planted_packages():
-    """Return the packages with a planted bug: the simulator checks their rules."""
-    modules = {inspect.getmodule(owner).__name__ for places in load_plants().values() for owner, _, _ in places}
-    return {name.split(".")[1] for name in modules if name.startswith("dynafs.")}
+def package_of(parts):
+    """Return the package that a path below `dynafs/` belongs to, such as "core/ring" or "node"."""
+    named = parts[:2] if parts[0] in GROUPS else parts[:1]
+    return "/".join(named).removesuffix(".py").removesuffix("/__init__")
 
 
 def changed_paths(root=ROOT):
@@ -72,15 +44,33 @@ def covering(paths):
     """Return the beginnings of the paths of the test modules that cover these files."""
     if any(path.startswith(SHARED) for path in paths):
         return ("tests/",)
-    found = set()
-    for path in paths:
-        top, *rest = path.split("/")
-        if top == "tests" and rest[-1].startswith("test_"):
-            found.add(path)
-            continue
-        package = rest[0] if rest and top in ("dynafs", "tests") else top
-        folders = {package, *TESTED_BY.get(package, ())} if top != "tests" else {package}
-        if top == "dynafs" and package.removesuffix(".py") in planted_packages():
-            folders.add("sim")
-        found |= {f"tests/{folder}/" for folder in folders}
-    return tuple(sorted(found))
+    return tuple(sorted({beginning for path in paths for beginning in _covering_one(Path(path))}))
+
+
+def _covering_one(path):
+    top, *rest = path.parts
+    if top == "tests" and path.name.startswith("test_"):
+        return [str(path)]
+    if top == "tests" and len(rest) > 1:
+        folder = next(one for one in path.parents if any((ROOT / one).rglob("test_*.py")))
+        return [f"{folder}/"]
+    if top != "dynafs" or rest[0] == "docs" or path.suffix == ".md":
+        return [REPOSITORY]
+    return _covering_package(package_of(rest))
+
+
+@cache
+def _covering_package(package):
+    """Return the package's own folder, the suites that name it, and the simulator if that runs it."""
+    own = f"tests/{package}/"
+    name = re.compile(rf"\bdynafs\.{package.replace('/', '[.]')}\b")
+    # A package without a folder is tested through its users, wherever they are.
+    searched = ROOT / ("tests/suites" if (ROOT / own).is_dir() else "tests")
+    users = [str(one.relative_to(ROOT)) for one in searched.rglob("test_*.py") if name.search(one.read_text())]
+    simulator = ["tests/sim/"] if package.startswith(SIMULATED) else []
+    return [own, *(users or _fallback(own)), *simulator]
+
+
+def _fallback(own):
+    """Return all suites for a package that no test names."""
+    return [] if (ROOT / own).is_dir() else ["tests/suites/"]

@@ -55,10 +55,10 @@ def test_shards_hold_every_test_once_and_take_equally_long():
 
 
 def test_a_change_of_any_package_adds_tests():
-    packages = [path.name for path in (ROOT / "dynafs").iterdir() if path.is_dir() and path.name != "__pycache__"]
+    packages = [path.relative_to(ROOT) for path in ROOT.glob("dynafs/**/__init__.py")]
     modules = [str(path.relative_to(ROOT)) for path in ROOT.glob("tests/**/test_*.py")]
     for package in packages:
-        added = covering([f"dynafs/{package}/module.py"])
+        added = covering([str(package)])
         assert any(module.startswith(added) for module in modules), package
     assert covering(["tests/cli/test_get.py", "tests/http/page/conftest.py"]) == (
         "tests/cli/test_get.py",
@@ -66,9 +66,22 @@ def test_a_change_of_any_package_adds_tests():
     )
 
 
-@pytest.mark.parametrize("package", ["replica", "causality", "admin", "peers", "jobs", "wire"])
+@pytest.mark.parametrize(
+    "package", ["cluster/replica", "core/causality", "admin/ring_changes", "local/peers", "cluster/jobs", "core/wire"]
+)
 def test_a_change_of_a_simulated_package_adds_the_simulator(package):
     assert "tests/sim/" in covering([f"dynafs/{package}/module.py"])
+
+
+def test_a_change_adds_its_own_folder_and_the_suites_that_use_it():
+    added = covering(["dynafs/local/storage/index/merkle.py"])
+    assert {"tests/local/storage/", "tests/suites/recovery/test_checkpoints.py"} <= set(added)
+    assert not "tests/local/peers/test_strangers.py".startswith(added)
+
+
+def test_folders_of_tests_mirror_those_of_the_product():
+    folders = {path.parent.relative_to(ROOT / "tests").parts[:2] for path in ROOT.glob("tests/**/test_*.py")}
+    assert [one for one in folders if one[0] != "suites" and not ROOT.joinpath("dynafs", *one).is_dir()] == []
 
 
 @pytest.mark.parametrize("path", ["pyproject.toml", "tests/conftest.py", "tests/support/ports.py"])
