@@ -15,7 +15,12 @@ MOVED = {
     "objects": ("catalog", "events", "contents", "multipart", "gateway", "auditing", "listening"),
 }
 #: {former name of a package or module: its present name}
-ALIASES = {f"dynafs.{name}": f"dynafs.{group}.{name}" for group, names in MOVED.items() for name in names}
+ALIASES = {f"dynafs.{name}": f"dynafs.{group}.{name}" for group, names in MOVED.items() for name in names} | {
+    "dynafs.admin.notices.herald": "dynafs.admin.notices.notifier",
+    "dynafs.cli.nodes.cures": "dynafs.cli.nodes.advice",
+    "dynafs.mirror.s3.cures": "dynafs.mirror.s3.advice",
+    "dynafs.services.ground": "dynafs.services.dependencies",
+}
 
 
 def present_name(name: str) -> str:

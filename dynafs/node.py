@@ -54,7 +54,7 @@ from dynafs.local.storage.index_home import index_home_of, open_directory
 from dynafs.local.storage.remains import Remains
 from dynafs.local.storage.revocations import reconcile_revocations
 from dynafs.member_finder import GOSSIP_FACT, MemberFinder, resolved_address
-from dynafs.services import Ground, Services
+from dynafs.services import Dependencies, Services
 from dynafs.system import SystemClock, keep_freed_memory
 
 __all__ = ["FOUNDING_FACT", "GOSSIP_FACT", "Node", "ring_of"]
@@ -160,17 +160,17 @@ class Node:
         credentials.name_process(await resolved_address(settings))
         self.pool = PeerPool(credentials, {}, settings.timeouts, clock, settings.limits.peer_calls_max)
         self._duplicates = Duplicates(
-            settings.timeouts, self._listed_members(), lambda: ground.register.view.addresses, self.pool.probe
+            settings.timeouts, self._listed_members(), lambda: dependencies.register.view.addresses, self.pool.probe
         )
         generation = directory.identity.generation
         remains = Remains(directory.path, directory.index_home)
-        ground = self._ground(generation, caller, remains)
-        self.services = Services(settings, ground)
+        dependencies = self._dependencies(generation, caller, remains)
+        self.services = Services(settings, dependencies)
         self.services.dispatcher.register(AskIntroduction, lambda peer, *_: self._introduce(peer))
         self.services.register.observe(self._on_ring)
         self._protect_index(directory)
         await self._start_peers(credentials)
-        self.aside_check = AsideCheck(self.services.cluster, self.store, ground.disk, remains)
+        self.aside_check = AsideCheck(self.services.cluster, self.store, dependencies.disk, remains)
         self.http = HttpServer(self.services, descriptors)
         self.http_port = await self.http.start()
         self.prompt = Prompt(Path(settings.node.data_dir), self._names)
@@ -261,7 +261,7 @@ class Node:
         me = Hello(self._wire_version, settings.cluster.id, settings.node.name, "control", ring_digest)
         return Credentials(me, self._secrets, self.clock, settings.peers, identity, judge)
 
-    def _ground(self, generation: str, caller: Hello | None, remains: Remains) -> Ground:
+    def _dependencies(self, generation: str, caller: Hello | None, remains: Remains) -> Dependencies:
         """Return what the services need.
 
         generation: the generation of the data directory. A node that lost its disk has a new one, and acts under a new
@@ -277,7 +277,7 @@ class Node:
         self._finder = MemberFinder(
             self.settings, self.store, self.pool, register, membership, self.status, self._secrets, self._wire_version
         )
-        return Ground(
+        return Dependencies(
             self.clock,
             self.store,
             self.pool,

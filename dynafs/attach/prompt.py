@@ -62,8 +62,10 @@ class Prompt:
             path.chmod(0o600)
         except OSError as error:
             listening.close()
-            cure = "to use `dynafs attach`, keep the data directory on a file system with sockets, such as ext4 or XFS"
-            log.warning("prompt.unavailable", path=str(path), reason=error.strerror or str(error), next=cure)
+            advice = (
+                "to use `dynafs attach`, keep the data directory on a file system with sockets, such as ext4 or XFS"
+            )
+            log.warning("prompt.unavailable", path=str(path), reason=error.strerror or str(error), next=advice)
             return
         loop = asyncio.get_running_loop()
         self._server = await loop.create_unix_server(lambda: _Terminal(self.terminals, self._names), sock=listening)

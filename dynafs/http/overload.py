@@ -8,5 +8,5 @@ _LOAD = REPEATED._replace(quiet=BRIEF, duration_min=BRIEF)
 
 def count_overload() -> None:
     """Count a request or connection that was refused for lack of capacity."""
-    cure = "raise the limit that the clients' errors name, or send it fewer requests at a time"
-    count_failure("keep up with its clients", "it refuses them as overloaded", _LOAD, cure)
+    advice = "raise the limit that the clients' errors name, or send it fewer requests at a time"
+    count_failure("keep up with its clients", "it refuses them as overloaded", _LOAD, advice)

@@ -91,8 +91,8 @@ class Ledger:
         except sqlite3.Error as error:
             # SQLite reports a lock, a full disk and a lack of permission as OperationalError.
             is_intact = isinstance(error, sqlite3.OperationalError)
-            cure = "check its owner, its mode and the free space" if is_intact else "it is safe to delete this file"
-            raise RequestInvalid("--state", f"{path}: {error}; {cure}") from None
+            advice = "check its owner, its mode and the free space" if is_intact else "it is safe to delete this file"
+            raise RequestInvalid("--state", f"{path}: {error}; {advice}") from None
 
     def _run(self, statement: str, *values: object) -> list[Any]:
         with self._lock:

@@ -12,7 +12,7 @@ from dynafs.mirror.s3.download import Download
 from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.folder import Entry, newest_file
 
-#: {error code of a GET that no right cures: its cause}
+#: {error code of a GET that no right prevents: its cause}
 _UNREADABLE = {
     "InvalidObjectState": "in an archive class, and not restored",
     "InvalidRequest": "encrypted with a customer key (SSE-C)",

@@ -8,16 +8,18 @@ from dynafs.objects.gateway import Authorizer, FileGateway, MultipartGateway
 from dynafs.objects.gateway.deletion import DeletionGateway
 from dynafs.objects.gateway.history import HistoryGateway
 from dynafs.objects.gateway.planner import Planner
-from dynafs.services.ground import Ground
+from dynafs.services.dependencies import Dependencies
 from dynafs.services.requests import RequestServices
 
 
 class GatewayServices(RequestServices):
     """Files, their history, multipart uploads, and authorization."""
 
-    def __init__(self, settings: Settings, ground: Ground) -> None:
-        super().__init__(settings, ground)
-        planner = Planner(self.bucket_writes, self.records, self.clock, self._ground.chunk_size_bytes, self.file_keys)
+    def __init__(self, settings: Settings, dependencies: Dependencies) -> None:
+        super().__init__(settings, dependencies)
+        planner = Planner(
+            self.bucket_writes, self.records, self.clock, self._dependencies.chunk_size_bytes, self.file_keys
+        )
         own_writes = OwnWriteReader(self.cluster, self.records)
         self.gateway = FileGateway(self.buckets, planner, self.uploader, self.assembly, own_writes, self.lister)
         self.deletion = DeletionGateway(self.buckets, self.gateway, self.committer.bulk, self.announcer)

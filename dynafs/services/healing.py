@@ -47,15 +47,15 @@ from dynafs.cluster.replica.rows import RowService
 from dynafs.cluster.replica.trees import TreeService
 from dynafs.config import Settings
 from dynafs.objects.auditing.own_deletes import EXPIRY_KEY, LIFECYCLE_KEY, OwnDeletes
+from dynafs.services.dependencies import Dependencies
 from dynafs.services.gateway import GatewayServices
-from dynafs.services.ground import Ground
 
 
 class HealingServices(GatewayServices):
     """What answers peers, and the jobs that repair and clean."""
 
-    def __init__(self, settings: Settings, ground: Ground) -> None:
-        super().__init__(settings, ground)
+    def __init__(self, settings: Settings, dependencies: Dependencies) -> None:
+        super().__init__(settings, dependencies)
         self._compose_replica()
         self._compose_refill()
         self._compose_healing()
@@ -145,7 +145,7 @@ class HealingServices(GatewayServices):
             self.forked_heads.rule_out,
             partial(UnconfirmedRecords, self.cluster, store, self.window, progress),
         )
-        self._transfers = Transfers(self.cluster, store, self.chunks, self.window, self._ground.run_apart)
+        self._transfers = Transfers(self.cluster, store, self.chunks, self.window, self._dependencies.run_apart)
         self._stream = partial(RecordStream, self.cluster, store, self.disk, self.window, self.record_service.adopt)
         bulk = BulkRefill(self.cluster, store, self.disk, self._transfers, merge, self._stream(merge), self.jobs)
         self._bulk_refill = bulk

@@ -14,7 +14,7 @@ from dynafs.admin.inspection.logs import LogSurvey
 from dynafs.admin.inspection.settings import SettingsSurvey
 from dynafs.admin.maintenance.date_confirmation import DateConfirmer
 from dynafs.admin.maintenance.restart_check import RestartChecks
-from dynafs.admin.notices.herald import Herald
+from dynafs.admin.notices.notifier import Notifier
 from dynafs.admin.provisioning.cluster import ClusterSwitches
 from dynafs.admin.provisioning.provisioner import Provisioner
 from dynafs.admin.ring_changes.outcome import FormerMembers
@@ -59,15 +59,15 @@ from dynafs.objects.auditing.scan import LogScanner
 from dynafs.objects.auditing.search import AuditSearch
 from dynafs.objects.listening.listeners import Listeners
 from dynafs.objects.listening.mailboxes import Mailboxes
-from dynafs.services.ground import Ground
+from dynafs.services.dependencies import Dependencies
 from dynafs.services.placement import PlacementServices
 
 
 class OperationServices(PlacementServices):
     """Status, space, encryption, provisioning, traces and audits."""
 
-    def __init__(self, settings: Settings, ground: Ground) -> None:
-        super().__init__(settings, ground)
+    def __init__(self, settings: Settings, dependencies: Dependencies) -> None:
+        super().__init__(settings, dependencies)
         self._compose_reports()
         self._compose_reclaim()
         self._compose_health()
@@ -89,8 +89,10 @@ class OperationServices(PlacementServices):
             self.cluster, self.access_keys, lambda: self.register.history, self.newcomers.running
         )
         self.traces = Traces(self.cluster, self.clock, self.newcomers.running)
-        self.herald = Herald(settings, self.cluster, self._store, self.clock, self.targets, self.courier, self.verdict)
-        self.target_control = TargetControl(self.notifications, self.event_queues, self.herald.ledger.backlog)
+        self.notifier = Notifier(
+            settings, self.cluster, self._store, self.clock, self.targets, self.courier, self.verdict
+        )
+        self.target_control = TargetControl(self.notifications, self.event_queues, self.notifier.ledger.backlog)
         self.target_sealing = TargetSealing(self.targets)
         self._serve(
             self.dates,
@@ -102,7 +104,7 @@ class OperationServices(PlacementServices):
             self.health,
             Mailboxes(self.event_feed),
             TraceCollectors(self.request_tap, self.clock),
-            self.herald.ledger,
+            self.notifier.ledger,
             key_changes,
         )
 
@@ -125,7 +127,7 @@ class OperationServices(PlacementServices):
         #: set by whoever has started the node, and knows its machine
         self.more_nodes: MoreNodes | None = None
         self.former_keys: list[FormerKey] = []
-        self._past_losses = PastLosses(self.cluster.me, self.lost_writes, self._ground.remains)
+        self._past_losses = PastLosses(self.cluster.me, self.lost_writes, self._dependencies.remains)
         self.loss_search = LossSearch(self.cluster, self.files, self.chunks, self.uploads, self._store)
         self._losses = LossWatch(self.cluster, self._store, self.chunks, self.loss_search, self.jobs)
         self._losses.on_accepted = self.census.forget_losses
@@ -133,7 +135,7 @@ class OperationServices(PlacementServices):
         self._serve(self._losses)
         # These wake the disk anyway, and would not miss a removed file that is still open.
         self.scrubber.job.on_begin = self.walker.job.on_begin = self._losses.check_soon
-        place = OwnPlace(self.settings, self._neighbours) if self._ground.directories else None
+        place = OwnPlace(self.settings, self._neighbours) if self._dependencies.directories else None
         own = OwnHealth(
             self._store,
             self.jobs,
@@ -149,7 +151,7 @@ class OperationServices(PlacementServices):
             clock_behind_ms=self.last_run.behind_ms,
             future=self.future_files.found,
             more_nodes=lambda: self.more_nodes,
-            unreached=self._ground.unreached,
+            unreached=self._dependencies.unreached,
             aside=self._past_losses.aside,
             deleted=self._waiting,
             timetable=self.absences.timetable,
@@ -181,7 +183,7 @@ class OperationServices(PlacementServices):
         """Create what explains the space of the disks."""
         inline_limit_bytes = self.settings.cluster.inline_limit_bytes
         self.space_meter = SpaceMeter(
-            self._store, self._ground.directories, self._hints, self._waiting, self.clock, inline_limit_bytes
+            self._store, self._dependencies.directories, self._hints, self._waiting, self.clock, inline_limit_bytes
         )
         self.space = SpaceSurvey(self.cluster, self.usage, self.upload_usage, self.bucket_settings, self.clock)
         self._serve(self.space_meter)
@@ -238,9 +240,9 @@ class OperationServices(PlacementServices):
 
     def _reported_problems(self) -> list[Problem]:
         """Only an operator ends the further ones, so they are not for `ring check`, on which rolling restarts wait."""
-        assertions = assertion_problems(self.cluster.me, self._ground.failed_assertions())
+        assertions = assertion_problems(self.cluster.me, self._dependencies.failed_assertions())
         return [
-            *map(duplicate_problem, self._ground.duplicates()),
+            *map(duplicate_problem, self._dependencies.duplicates()),
             *self.own_problems(),
             *self._past_losses.problems(),
             *self._losses.problems(),
@@ -249,7 +251,7 @@ class OperationServices(PlacementServices):
             *self.expiry.problems(),
             *orphan_problems(self.collector.backstop.tally),
             *assertions,
-            *detour_problems(self._ground.detours()),
+            *detour_problems(self._dependencies.detours()),
         ]
 
     def _fork_problems(self) -> list[Problem]:
@@ -293,7 +295,7 @@ class OperationServices(PlacementServices):
         standards = Standards(self.own_quorum, skew_ms, self.absences.is_on, self.cluster.unmet, too_old)
         filling = [node for node, one in survey.healths.items() if one.watermark]
         return verdict_of(
-            survey._replace(cures=await self.space.cures(filling, survey.silent)),
+            survey._replace(space_advice=await self.space.advice(filling, survey.silent)),
             standards,
             seen_by=self.cluster.me,
             more=more,

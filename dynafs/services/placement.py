@@ -25,15 +25,15 @@ from dynafs.cluster.membership.secret_change import SecretChange
 from dynafs.config import Settings
 from dynafs.core.ring.transition import RingState, Step
 from dynafs.core.wire.messages.ring import CodingStatus
-from dynafs.services.ground import Ground
+from dynafs.services.dependencies import Dependencies
 from dynafs.services.healing import HealingServices
 
 
 class PlacementServices(HealingServices):
     """Census, maintenance, absences, joins and rebalancing."""
 
-    def __init__(self, settings: Settings, ground: Ground) -> None:
-        super().__init__(settings, ground)
+    def __init__(self, settings: Settings, dependencies: Dependencies) -> None:
+        super().__init__(settings, dependencies)
         self._compose_surveys()
         self._compose_absences()
         self._compose_ring_changes()
@@ -60,7 +60,7 @@ class PlacementServices(HealingServices):
             puller,
             promises,
             jobs,
-            self._ground.keys,
+            self._dependencies.keys,
             self.histories.request,
             self.collector.deletes.hand_over,
         )
@@ -90,7 +90,7 @@ class PlacementServices(HealingServices):
         clock = self.clock
         healing = self.settings.healing
         self.rebuilds = Rebuilds(
-            cluster, consensus, self.surveyor, self.maintenance, clock, healing, self._ground.run_apart
+            cluster, consensus, self.surveyor, self.maintenance, clock, healing, self._dependencies.run_apart
         )
         self.absences = AbsenceKeeper(
             cluster, consensus, self.disk, self.rebuilds, self.own_quorum, clock, self.jobs, healing
@@ -104,13 +104,13 @@ class PlacementServices(HealingServices):
         store = self._store
         clock = self.clock
         jobs = self.jobs
-        keys = self._ground.keys
+        keys = self._dependencies.keys
         self.trust = NodeTrust(self.cluster, self.consensus, keys, store, clock, jobs, self.settings.timeouts)
         self.secret_change = SecretChange(
             lambda: [node for node in self.cluster.others if node not in keys.with_secret], self._use_new_secret
         )
         self.newcomers = Newcomers(
-            self.cluster, self._ground.gossip, jobs, lambda: self.register.history, self._ground.connect
+            self.cluster, self._dependencies.gossip, jobs, lambda: self.register.history, self._dependencies.connect
         )
         self.join_tokens = JoinTokens(
             self.settings,
@@ -143,7 +143,7 @@ class PlacementServices(HealingServices):
             self.policies,
             self.newcomers,
             self.trust,
-            self._ground.connect,
+            self._dependencies.connect,
         )
 
     def _follow_absences(self) -> None:
@@ -173,7 +173,7 @@ class PlacementServices(HealingServices):
             self.handoff.strays.expect_search([self.walker.job.status, self.collector.job.status])
 
     async def _use_new_secret(self) -> None:
-        if self._ground.gossip is not None:
-            await self._ground.gossip.use_new_secret()
+        if self._dependencies.gossip is not None:
+            await self._dependencies.gossip.use_new_secret()
         await self.access_keys.seal_again()
         await self.targets.seal_again()

@@ -72,14 +72,14 @@ from dynafs.objects.multipart.open_uploads import OpenUploads
 from dynafs.objects.multipart.unlisted_uploads import UnlistedUploads
 from dynafs.objects.multipart.upload_records import UploadRecords
 from dynafs.objects.multipart.upload_sessions import UploadSessions
-from dynafs.services.ground import Ground, GroundServices
+from dynafs.services.dependencies import BasicServices, Dependencies
 
 
-class RequestServices(GroundServices):
+class RequestServices(BasicServices):
     """Records, chunks, buckets, keys and uploads."""
 
-    def __init__(self, settings: Settings, ground: Ground) -> None:
-        super().__init__(settings, ground)
+    def __init__(self, settings: Settings, dependencies: Dependencies) -> None:
+        super().__init__(settings, dependencies)
         #: to pass before anything is stored that older nodes would ignore
         self.upgrade = UpgradeGate(self.cluster, self.consensus)
         self._compose_records()
@@ -124,7 +124,7 @@ class RequestServices(GroundServices):
         store = self._store
         clock = self.clock
         wait_s = limits.admission_timeout_s
-        self.seats = ByteBudget("upload seat", limits.upload_seat_bytes, wait_s)
+        self.upload_buffers = ByteBudget("upload seat", limits.upload_seat_bytes, wait_s)
         self.sending = ByteBudget("upload send", limits.upload_send_bytes, math.inf)  # only peers hold it
         self.downloads = ByteBudget("download", limits.download_bytes, wait_s)
         self.files = FileReader(self.records, self.committer, self.chunks, self.downloads, limits.download_chunks_ahead)
@@ -139,7 +139,7 @@ class RequestServices(GroundServices):
             cluster.inline_limit_bytes,
             limits.upload_chunks_in_flight,
             lease_terms,
-            self.seats,
+            self.upload_buffers,
             store.spool,
             claims,
             self.files.pins,
@@ -225,7 +225,7 @@ class RequestServices(GroundServices):
         clock = self.clock
         quorum = self.own_quorum
         self.event_feed = EventFeed()
-        self.courier = Courier(self.targets, self._ground.webhooks, clock)
+        self.courier = Courier(self.targets, self._dependencies.webhooks, clock)
         self.event_queues = Queues(
             self._store,
             Pages(self.cluster, self.records, clock, quorum),

@@ -22,7 +22,7 @@ class Services(OperationServices):
         self.watch.start()
         self.jobs.start()
         self.backlogs.start()
-        self.herald.start()
+        self.notifier.start()
         self._start_events()
         self.register.observe(self._start_events)
         if self.disk.is_complete:
@@ -95,7 +95,7 @@ class Services(OperationServices):
         await self.secret_change.close()
         await self.target_sealing.close()
         await self.watch.close()
-        await self.herald.close()
+        await self.notifier.close()
         await self.backlogs.close()
         await self.bucket_metrics.tasks.cancel()
         await self.jobs.close()

@@ -122,7 +122,7 @@ async def test_write_of_a_client_that_goes_away_has_a_line(guarded) -> None:
     writer.write(head.encode() + b"begun")
     await writer.drain()
     services, limits = guarded.nodes["n1"].services, guarded.nodes["n1"].http.limits
-    await until(lambda: services.seats.held_bytes)
+    await until(lambda: services.upload_buffers.held_bytes)
     writer.close()
     await until_equal(0, lambda: limits.count)
     (line,) = await lines_of(guarded)

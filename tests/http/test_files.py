@@ -240,7 +240,7 @@ async def test_client_that_goes_away_mid_upload_leaves_nothing_visible(cluster, 
         await writer.drain()
         writer.close()
         await writer.wait_closed()
-        await until_equal(0, lambda: cluster.nodes["n1"].services.seats.held_bytes)
+        await until_equal(0, lambda: cluster.nodes["n1"].services.upload_buffers.held_bytes)
         async with session.get(cluster.file_url("demo/half", "n2")) as response:
             assert response.status == 404
 

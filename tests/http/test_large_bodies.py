@@ -68,7 +68,7 @@ def with_nodes(run, path, client, count=1):
             await (cluster.launch("n1") if run is run_with_tls else cluster.start())
             await asyncio.to_thread(client, cluster)
             services = cluster.nodes["n1"].services
-            await until(lambda: not any(one.held_bytes for one in (services.seats, services.downloads)))
+            await until(lambda: not any(one.held_bytes for one in (services.upload_buffers, services.downloads)))
         finally:
             await cluster.stop()
 

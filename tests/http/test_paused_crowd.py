@@ -51,7 +51,7 @@ async def test_budget_covers_all_whole_blocks_of_a_paused_encrypted_upload(clust
     for client in crowd:
         assert b" 100 " in await asyncio.to_thread(client.recv, KIB)
     await asyncio.to_thread(crowd[0].sendall, body[:250_000])
-    await until(lambda: cluster.nodes["n1"].services.seats.held_bytes == 3 * 64 * KIB)
+    await until(lambda: cluster.nodes["n1"].services.upload_buffers.held_bytes == 3 * 64 * KIB)
     crowd[0].sendall(body[250_000:])
     assert b" 201 " in await asyncio.to_thread(crowd[0].recv, KIB)
     assert await get(session, cluster.file_url("d/0")) == (200, body)

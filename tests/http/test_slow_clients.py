@@ -63,7 +63,7 @@ async def test_body_below_the_least_rate_is_refused(make_cluster, head: bytes) -
     assert b"body_too_slow" in answer
     sending.cancel()
     hang_up(writer)
-    await until(lambda: not cluster.nodes["n1"].services.seats.held_bytes)
+    await until(lambda: not cluster.nodes["n1"].services.upload_buffers.held_bytes)
 
 
 @pytest.mark.parametrize("what", ["whole", "one chunk", "range", "ranges", "chunk"])
@@ -133,13 +133,13 @@ async def test_one_byte_uploads_do_not_stop_others(make_cluster) -> None:
             assert response.status == 201
         head = b"PUT /v1/files/huge/%d HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999999\r\n\r\nx"
         strangers = [await open_from("127.0.0.2", cluster.http_ports["n1"], head % i) for i in range(5)]
-        seats = cluster.nodes["n1"].services.seats
-        await until(lambda: seats.held_bytes == 5)
+        buffers = cluster.nodes["n1"].services.upload_buffers
+        await until(lambda: buffers.held_bytes == 5)
         async with session.put(cluster.file_url("d/x"), data=bytes(3 * MIB)) as response:
             assert response.status == 201
         for _, writer in strangers:
             hang_up(writer)
-        await until(lambda: not seats.held_bytes)
+        await until(lambda: not buffers.held_bytes)
 
 
 async def test_uploads_beyond_the_budget_wait_and_then_get_503(make_cluster, monkeypatch) -> None:
@@ -152,14 +152,14 @@ async def test_uploads_beyond_the_budget_wait_and_then_get_503(make_cluster, mon
     await cluster.start()
     head = b"PUT /v1/files/d/big HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 4000000\r\n\r\n"
     _, writer = await open_from("127.0.0.1", cluster.http_ports["n1"], head + bytes(MIB - 10))
-    seats = cluster.nodes["n1"].services.seats
-    await until(lambda: seats.held_bytes == MIB - 10)
+    buffers = cluster.nodes["n1"].services.upload_buffers
+    await until(lambda: buffers.held_bytes == MIB - 10)
     async with ClientSession(connector=TCPConnector()) as session:
         async with session.put(cluster.file_url("d/third"), data=bytes(100)) as response:
             assert (response.status, (await response.json())["error"]["code"]) == (503, "overloaded")
             assert int(response.headers["Retry-After"]) >= 1
         hang_up(writer)
-        await until(lambda: not seats.held_bytes)
+        await until(lambda: not buffers.held_bytes)
         async with session.put(cluster.file_url("d/third"), data=bytes(100)) as response:
             assert response.status == 201
 
@@ -171,8 +171,8 @@ async def test_stalled_upload_gives_way_to_another_address(make_cluster, monkeyp
     await cluster.start()
     head = b"PUT /v1/files/d/%d HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 4000000\r\n\r\n"
     strangers = [await open_from("127.0.0.2", cluster.http_ports["n1"], head % i + bytes(MIB - 10)) for i in range(2)]
-    seats = cluster.nodes["n1"].services.seats
-    await until(lambda: seats.held_bytes == 2 * MIB - 20)
+    buffers = cluster.nodes["n1"].services.upload_buffers
+    await until(lambda: buffers.held_bytes == 2 * MIB - 20)
     async with ClientSession() as session, session.put(cluster.file_url("d/x"), data=bytes(3 * MIB)) as response:
         assert response.status == 201
     reading = [asyncio.create_task(reader.readuntil(b"}}\n")) for reader, _ in strangers]

@@ -34,7 +34,7 @@ async def test_both_apis_stop_together(make_cluster, session: ClientSession) -> 
     _, upload = await asyncio.open_connection("127.0.0.1", ports["native"])
     upload.write(b"PUT /v1/files/demo/slow HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\nx")
     async with asyncio.timeout(WAIT_S_MAX):
-        while not cluster.nodes["n1"].services.seats.held_bytes:
+        while not cluster.nodes["n1"].services.upload_buffers.held_bytes:
             await asyncio.sleep(0.01)
         stopping = asyncio.create_task(cluster.stop("n1"))
         while await is_listening(ports["native"]):
@@ -81,7 +81,7 @@ async def test_upload_that_never_ends_is_cut_off(make_cluster) -> None:
     upload.write(b"PUT /v1/files/demo/slow HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\nx")
     with contextlib.closing(upload):
         async with asyncio.timeout(WAIT_S_MAX):
-            while not cluster.nodes["n1"].services.seats.held_bytes:
+            while not cluster.nodes["n1"].services.upload_buffers.held_bytes:
                 await asyncio.sleep(0.01)
             await cluster.stop("n1")
             assert await response.read() == b""

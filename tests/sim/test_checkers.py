@@ -133,11 +133,11 @@ def test_what_is_left_under_way_is_seen() -> None:
     """Reserved memory and a running task are reported."""
 
     def check(world: World, history: History) -> None:
-        holding = world.nodes["n2"].services.seats.try_take(10)
+        holding = world.nodes["n2"].services.upload_buffers.try_take(10)
         with pytest.raises(PromiseBroken, match="n2 still has bytes of uploads: 10"):
             NothingPending().check(world, history)
         holding.release()
-        world.nodes["n2"].services.seats.held_bytes = 1 << 40
+        world.nodes["n2"].services.upload_buffers.held_bytes = 1 << 40
         with pytest.raises(PromiseBroken, match="upload seat bytes"):
             check_limits(world)
 

@@ -276,7 +276,7 @@ class LossWatch:
             raise PeerUnreachable(min(absent), "the search for lost objects waits for it")
 
     def problems(self) -> list[Problem]:
-        """Return what is open, without waiting for the disk. Whoever asks may just have cured it."""
+        """Return what is open, without waiting for the disk. Whoever asks may just have fixed it."""
         self.wake()
         me = self._cluster.me
         files = self._lost_files()

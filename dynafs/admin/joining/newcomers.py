@@ -29,7 +29,7 @@ class Newcomers:
         """Begin without any known newcomer.
 
         gossip: None if gossip is disabled.
-        connect: opens connections to the given nodes; see `Ground`.
+        connect: opens connections to the given nodes; see `Dependencies`.
         """
         self._history = history
         self._connect = connect

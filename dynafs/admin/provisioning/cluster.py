@@ -1,4 +1,4 @@
-"""The protections of the whole cluster in a spec. One that cannot be restored gets a warning with its cure."""
+"""The protections of the whole cluster in a spec. One that cannot be restored gets a warning with advice."""
 
 from collections.abc import Awaitable, Callable
 from functools import partial

@@ -42,7 +42,7 @@ class Rebuilds:
     ) -> None:
         """Begin with no rebuild due.
 
-        run_apart: runs the planning, which takes seconds for a large cluster; see `Ground`.
+        run_apart: runs the planning, which takes seconds for a large cluster; see `Dependencies`.
         """
         self._run_apart = run_apart
         self._cluster = cluster

@@ -1,7 +1,7 @@
 """What takes the space of the data directories?
 
 Problem: clients see the size of their objects, and operators the size of a disk. Between the two lie old versions,
-incomplete uploads, replicas, compression, garbage and the node's own files, and each has another cure.
+incomplete uploads, replicas, compression, garbage and the node's own files, and each needs different advice.
 
 Rule: every part has a source of its own. A node measures its files (`directories`) and reads the counters of its
 store (`meter`); the node that is asked adds the counters of the buckets (`survey`) and makes parts of it all (`parts`).

@@ -122,7 +122,7 @@ def hidden_in_words(deleted: DeletedData, uploads: Mapping[str, int], now_ms: in
     return lines
 
 
-def cure_of(node: str, space: Space, nodes: Mapping[str, NodeSpace], now_ms: int, stray_cause: str) -> str:
+def advice_for(node: str, space: Space, nodes: Mapping[str, NodeSpace], now_ms: int, stray_cause: str) -> str:
     """Return what to do about the fullest file system of a node, empty if it was not measured.
 
     stray_cause: why nodes hold contents that no object accounts for.

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 
-from dynafs.admin.space.advice import STRAY_SHARE, cure_of, hidden_in_words, remedies
+from dynafs.admin.space.advice import STRAY_SHARE, advice_for, hidden_in_words, remedies
 from dynafs.admin.space.meter import NodeSpace, Waiting
 from dynafs.admin.space.parts import TITLES, bucket_spaces, deleted_data, file_systems, part_sizes, stray_share
 from dynafs.api.operating.space import BucketSpace, Space, SpacePart
@@ -45,7 +45,7 @@ class SpaceSurvey:
         """Return what the data directories take."""
         return (await self._take({}))[0]
 
-    async def cures(self, filling: Collection[str], silent: Mapping[str, str]) -> dict[str, str]:
+    async def advice(self, filling: Collection[str], silent: Mapping[str, str]) -> dict[str, str]:
         """Return advice for each node whose disk is filling up, or nothing if the survey takes too long.
 
         silent: the error code for each node that does not answer.
@@ -54,7 +54,7 @@ class SpaceSurvey:
             with suppress(TimeoutError):
                 space, nodes = await asyncio.wait_for(self._take(silent), STATUS_WAIT_S)
                 cause = self._stray_cause(nodes, space.missing)
-                return {node: cure_of(node, space, nodes, self._clock.wall_ms(), cause) for node in filling}
+                return {node: advice_for(node, space, nodes, self._clock.wall_ms(), cause) for node in filling}
         return {}
 
     async def hidden(self, waiting: Iterable[Waiting], silent: Collection[str]) -> list[str]:

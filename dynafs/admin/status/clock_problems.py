@@ -68,5 +68,5 @@ def _future_files(survey: Survey) -> Iterator[Problem]:
         f"up to {iso_time(last.modified_ms, UTC)} ({last.name}); lifecycle rules count from that date"
     )
     walks = ", ".join(f"`dynafs jobs --node {node} --start walk`" for node in counts)
-    cure = "upload such objects again or delete them; in a versioned bucket, move them to another name"
-    yield Problem("warning", text, f"{cure}, then count again with {walks}")
+    advice = "upload such objects again or delete them; in a versioned bucket, move them to another name"
+    yield Problem("warning", text, f"{advice}, then count again with {walks}")

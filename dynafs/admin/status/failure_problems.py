@@ -27,7 +27,7 @@ def _own_problems(survey: Survey) -> Iterator[Problem]:
         if health.error and not survey.reports[node].problem:
             text = f"{node} does not report its health ({health.error}), so its problems are unknown"
             yield Problem("warning", text, f"find the cause in the log of {node}")
-        # A known cure is the better next step.
+        # Specific advice is the better next step.
         for one in sorted((one for one in health.failing if not one.is_effect), key=lambda one: not one.cure):
             action = f"on {node}, {one.cure}" if one.cure else f"find the cause in the log of {node}"
             text = f"{node} fails to {one.work}: {one.error}; {_extent([one])}"

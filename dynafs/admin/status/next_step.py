@@ -1,6 +1,6 @@
 """The next step of `dynafs status`.
 
-Rule: the advice to wait is the last resort. It gives way to the cure for whatever holds up repairs, even if that is
+Rule: the advice to wait is the last resort. It gives way to the fix for whatever holds up repairs, even if that is
 only a warning, and to the error of a repair that has stalled (`jobs.headway`).
 
 Wording: every advice begins with the likely step, in one short sentence. Reasons, later steps and rarer cases follow,
@@ -28,13 +28,13 @@ def next_step(survey: Survey, problems: Sequence[Problem], blockers: Sequence[Pr
     first = next((one.action for one in urgent if one.action), "")
     # What follows a machine that is starting may be its effects.
     is_starting = bool(survey.starting) and first.startswith(WAIT)
-    if step := _cure(blockers if is_starting else [*urgent, *blockers]) or stall_step(survey):
+    if step := _first_advice(blockers if is_starting else [*urgent, *blockers]) or stall_step(survey):
         return step
     is_moving = any(one.moving for one in survey.healths.values())
-    return first or ("" if is_moving else _cure(problems)) or SELF_REPAIR
+    return first or ("" if is_moving else _first_advice(problems)) or SELF_REPAIR
 
 
-def _cure(problems: Sequence[Problem]) -> str:
+def _first_advice(problems: Sequence[Problem]) -> str:
     return next((one.action for one in problems if one.action and not one.action.startswith(WAIT)), "")
 
 

@@ -82,17 +82,17 @@ def access_key_problems(unreadable: Sequence[str]) -> list[Problem]:
     ]
 
 
-def room_problems(full: Sequence[str], cures: Mapping[str, str]) -> list[Problem]:
+def room_problems(full: Sequence[str], advice: Mapping[str, str]) -> list[Problem]:
     """Return a problem for each node that has reached storage.hard_mark, and so takes no new contents.
 
-    cures: for each node, advice on what frees most of its disk.
+    advice: for each node, what frees most of its disk.
     """
     effect = "it misses new replicas, and uploads get 507 once too few nodes have room; free space or add nodes"
     return [
         Problem(
             "degraded",
             f"the disk of {node} is full: {effect}",
-            cures.get(node) or f"free space on the disk of {node}, or add a disk",
+            advice.get(node) or f"free space on the disk of {node}, or add a disk",
         )
         for node in in_order(full)
     ]

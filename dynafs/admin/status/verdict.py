@@ -8,7 +8,7 @@ from dynafs.admin.ring_changes.code_plan import tolerance_of
 from dynafs.admin.ring_changes.code_status import code_status
 from dynafs.admin.ring_changes.data_sizes import by_file_system
 from dynafs.admin.ring_changes.ring_report import unreadable_partitions
-from dynafs.admin.ring_changes.weights.advice import shrinking_cures, weight_advice, weight_problems
+from dynafs.admin.ring_changes.weights.advice import shrinking_advice, weight_advice, weight_problems
 from dynafs.admin.status.absence_problems import TURN_ON, HealingRules, absence_problems
 from dynafs.admin.status.background import LONG_JOBS, background_work
 from dynafs.admin.status.census_problems import census_losses, census_shortfall
@@ -241,13 +241,13 @@ def _space_problems(survey: Survey, quorum: QuorumPolicy, *, is_serving: bool) -
     if is_serving and not has_quorum(survey, quorum, without=full):
         yield Problem("unavailable", "uploads fail: too many disks are full")
     yield from weight_problems(survey)
-    cures = {**survey.cures, **shrinking_cures(survey)}
-    yield from room_problems(full, cures)
+    space_advice = {**survey.space_advice, **shrinking_advice(survey)}
+    yield from room_problems(full, space_advice)
     for disk in _disks(survey):
         if disk.state == "filling":
             text = f"the disk {disk.path} of {disk.machine} is above storage.soft_mark, and will soon be full"
-            cure = cures.get(disk.nodes[0]) or f"free space on {disk.path} of {disk.machine}, or add a disk"
-            yield Problem("warning", text, cure)
+            advice = space_advice.get(disk.nodes[0]) or f"free space on {disk.path} of {disk.machine}, or add a disk"
+            yield Problem("warning", text, advice)
 
 
 def _job_problems(survey: Survey, without: Collection[str] = ()) -> Iterator[Problem]:

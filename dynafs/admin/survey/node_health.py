@@ -138,7 +138,7 @@ class Survey(NamedTuple):
 
     healths: each node's health, which is empty if the node is down or runs an earlier wire version.
     hints: the number of hints that wait for each node.
-    cures: for each node above a watermark, advice on what frees most of its disk.
+    space_advice: for each node above a watermark, what frees most of its disk.
     quorums: the quorums of the buckets. They are present only if some node fails and they can be read.
     older: the result of `older_members` for each quorum.
     """
@@ -147,7 +147,7 @@ class Survey(NamedTuple):
     reports: Mapping[str, NodeReport]
     healths: Mapping[str, NodeHealth]
     hints: Counter[str]
-    cures: Mapping[str, str] = {}
+    space_advice: Mapping[str, str] = {}
     quorums: QuorumsInUse | None = None
     older: Mapping[QuorumPolicy, Sequence[str]] = {}
 

@@ -230,8 +230,8 @@ class Checkpointer:
             self._lacks_room = isinstance(error, StoreFull) and bool(self._store.reached_mark())
             log.warning("checkpoint.failed", error=error.message)
             # The job's own count would take hours, and leaves out a lack of space.
-            cure = f"remove the cause, then run `dynafs jobs --node {NODE} --start checkpoint`"
-            count_failure(_WORK, error.message, LASTING, cure)
+            advice = f"remove the cause, then run `dynafs jobs --node {NODE} --start checkpoint`"
+            count_failure(_WORK, error.message, LASTING, advice)
             raise
         finally:
             self._is_taking = False

@@ -2,7 +2,7 @@
 
 A run takes the buckets in the order of their names, and saves a `Bookmark`, from which it continues after a restart.
 For each bucket, a `BucketPass` finds and deletes what is due. A bucket whose rules have just changed comes first, even
-in the middle of another one, since its rules may be the cure for a full disk.
+in the middle of another one, since its rules may free a full disk.
 
 Two delays guard against mistakes. A rule that deletes more than before *waits* before it takes effect (`waits`), and
 the job is *held* for some minutes after the node starts (`pauses`). Both are skipped if an operator *requests* a run,

@@ -32,10 +32,10 @@ class LoginWarning(NamedTuple):
     """Why a node probably admits the wrong clients, and what to do."""
 
     reason: str
-    cure: str
+    advice: str
 
     def __str__(self) -> str:
-        return f"{self.reason}; {self.cure}"
+        return f"{self.reason}; {self.advice}"
 
 
 def check_login(settings: Settings) -> None:
@@ -46,9 +46,9 @@ def check_login(settings: Settings) -> None:
     signs = [str(folder / name) for name in (LOGIN_FILE, TOKEN_FILE) if lexists(folder / name)]
     if not signs:
         return
-    cure = f"add --data {folder.parent}, or {_SET_ONE}" if lexists(folder / TOKEN_FILE) else _SET_ONE
+    advice = f"add --data {folder.parent}, or {_SET_ONE}" if lexists(folder / TOKEN_FILE) else _SET_ONE
     problem = (
-        f"http.token: is missing or empty, but this node has had one; {cure}. "
+        f"http.token: is missing or empty, but this node has had one; {advice}. "
         f"To admit everyone without a login instead, run `{shlex.join(['rm', *signs])}`"
     )
     raise ConfigError([problem])
@@ -60,8 +60,8 @@ def login_warnings(settings: Settings, environment: Mapping[str, str]) -> list[L
     if http.token:
         if _fingerprint(settings) not in _remembered(settings)[:-1]:
             return []
-        cure = "restart with the current token; if the earlier one is intended, the next restart ends this warning"
-        return [LoginWarning("http.token had been replaced, and is in use again", cure)]
+        advice = "restart with the current token; if the earlier one is intended, the next restart ends this warning"
+        return [LoginWarning("http.token had been replaced, and is in use again", advice)]
     if empty := " and ".join(name for name in _VARIABLES if name in environment):
         reason = f"there is nothing in {empty}, so everyone is admitted without a login"
         return [LoginWarning(reason, f"{_SET_ONE}, and restart; if no login is intended, unset {empty}")]

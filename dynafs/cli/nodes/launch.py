@@ -201,7 +201,7 @@ class Launch(msgspec.Struct, frozen=True):
             tables = merged(tables, {section: {f"{field}_file": str(managed.path / name)}})
             if is_damaged(managed.path / name):
                 environment[variable] = secrets.token_hex(32)  # so that no check reports its absence as well
-                problems.add(f"{section}.{field}", f"{managed.path / name} is damaged; {managed.cure_for(name)}")
+                problems.add(f"{section}.{field}", f"{managed.path / name} is damaged; {managed.advice_for(name)}")
             elif not lexists(managed.path / name):
                 environment[variable] = new[name] = secrets.token_hex(32)
                 # A node that ran from a settings file may never have had a token.
@@ -209,7 +209,7 @@ class Launch(msgspec.Struct, frozen=True):
                     problems.add(
                         f"{section}.{field}",
                         f"{managed.data} holds data, but {managed.path / name} is missing; if you supplied it, set "
-                        f"{variable} or {variable}_FILE again. Otherwise {managed.cure_for(name)}",
+                        f"{variable} or {variable}_FILE again. Otherwise {managed.advice_for(name)}",
                     )
                 elif name == SECRET_FILE and not token and (table.seeds or len(table.members) > 1):
                     problems.add("cluster.secret", f"all nodes need the same one; set {variable} or {variable}_FILE")
@@ -250,7 +250,9 @@ class Launch(msgspec.Struct, frozen=True):
         if cluster.members or cluster.seeds or (managed.has_data and cluster.n == 1):
             return kept
         if managed.has_data:
-            advice = f"add the --config or variables of its first start. If it had none, {managed.cure_for(KEPT_FILE)}"
+            advice = (
+                f"add the --config or variables of its first start. If it had none, {managed.advice_for(KEPT_FILE)}"
+            )
             raise ConfigError([f"{managed.data} holds data, but not the settings of its cluster; {advice}"])
         founding = {"n": 1, "partitions": cluster.partitions, "members": [{"node": name, "zone": node.zone}]}
         return merged(kept, {"cluster": founding})

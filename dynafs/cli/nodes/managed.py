@@ -22,7 +22,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from dynafs.cli.nodes import cures
+from dynafs.cli.nodes import advice
 from dynafs.config.endpoint import CA_FILE, MANAGED_FOLDER
 from dynafs.config.overrides import Tables, merged
 from dynafs.config.path_checks import exists
@@ -40,14 +40,14 @@ MACHINE_FILE = "machine.json"
 PROBE_FILE = "probe"
 HOST_FILE = "host.json"
 LOGIN_FILE = "login"
-_CURES = {
-    KEPT_FILE: cures.settings_cure,
-    SECRET_FILE: cures.secret_cure,
-    TOKEN_FILE: cures.token_cure,
-    PROVISIONED_FILE: cures.provisions_cure,
-    JOIN_FILE: cures.join_cure,
-    HOST_FILE: cures.host_cure,
-    MACHINE_FILE: cures.seat_cure,
+_ADVICE_BY_FILE = {
+    KEPT_FILE: advice.settings_advice,
+    SECRET_FILE: advice.secret_advice,
+    TOKEN_FILE: advice.token_advice,
+    PROVISIONED_FILE: advice.provisions_advice,
+    JOIN_FILE: advice.join_advice,
+    HOST_FILE: advice.host_advice,
+    MACHINE_FILE: advice.seat_advice,
 }
 
 T = TypeVar("T")
@@ -102,11 +102,11 @@ class ManagedDirectory:
         except FileNotFoundError:
             return None
         except (UnicodeDecodeError, msgspec.DecodeError) as error:
-            raise StoreRefused(f"{self.path / name} is damaged: {error}; {self.cure_for(name)}") from None
+            raise StoreRefused(f"{self.path / name} is damaged: {error}; {self.advice_for(name)}") from None
 
-    def cure_for(self, name: str) -> str:
+    def advice_for(self, name: str) -> str:
         """Return the steps that replace a missing or damaged file without a backup."""
-        return _CURES.get(name, cures.removal_cure)(self.path.absolute() / name)
+        return _ADVICE_BY_FILE.get(name, advice.removal_advice)(self.path.absolute() / name)
 
     def write_json(self, name: str, value: object) -> None:
         """Replace a JSON file; see `write`."""

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import uvloop
 
-from dynafs.cli.nodes.errors import message_with_cure
+from dynafs.cli.nodes.errors import message_with_advice
 from dynafs.cli.nodes.habits import UNUSED_VOLUME_VARIABLE
 from dynafs.cli.nodes.installed import InstalledVersion
 from dynafs.cli.nodes.interpreter import own_command, own_environment
@@ -76,7 +76,7 @@ def run_launch(launch: Launch) -> None:
         fail(error.message, EXIT_USAGE)
     except OSError as error:
         get_logger().error("node.failed", code="os_error", error=str(error))
-        fail(message_with_cure(error), EXIT_USAGE)
+        fail(message_with_advice(error), EXIT_USAGE)
 
 
 def _prepare_or_exit(launch: Launch) -> tuple[Settings, list[str]]:
@@ -91,7 +91,7 @@ def _prepare_or_exit(launch: Launch) -> tuple[Settings, list[str]]:
     except ConfigError as error:
         fail(f"invalid settings in {launch.source}:", EXIT_USAGE, error.problems)
     except (DynafsError, OSError) as error:
-        fail(message_with_cure(error), EXIT_USAGE)
+        fail(message_with_advice(error), EXIT_USAGE)
 
 
 def _exit_if_ports_are_taken(launch: Launch) -> None:
@@ -139,7 +139,7 @@ async def _review_login(services: Services) -> None:
     """Report a login that is in doubt, and remember the present one. Only now is the directory known to be ours."""
     for warning in login_warnings(services.settings, os.environ):
         get_logger().warning("node.login_changed", reason=str(warning))
-        count_failure("keep its login", warning.reason, LASTING, warning.cure)
+        count_failure("keep its login", warning.reason, LASTING, warning.advice)
     await asyncio.to_thread(remember_login, services.settings)
 
 
@@ -150,12 +150,12 @@ async def _welcome(managed: ManagedDirectory, services: Services, *, is_new: boo
     """
     await _review_login(services)
     if volume := os.environ.get(UNUSED_VOLUME_VARIABLE):
-        cure = f"stop the container, copy {managed.data} into that volume, and mount it at {managed.data}"
-        count_failure(f"use the volume {volume}", f"its data is in {managed.data}", LASTING, cure)
+        advice = f"stop the container, copy {managed.data} into that volume, and mount it at {managed.data}"
+        count_failure(f"use the volume {volume}", f"its data is in {managed.data}", LASTING, advice)
     try:
         await provision(services, managed, provisions_of(managed, os.environ))
     except (DynafsError, OSError) as error:
-        get_logger().error("node.not_provisioned", reason=message_with_cure(error))
+        get_logger().error("node.not_provisioned", reason=message_with_advice(error))
     finally:
         services.status.is_provisioning = False
     await services.local_nodes.wait_for_copies()

@@ -13,7 +13,7 @@ import msgspec
 
 from dynafs import __version__
 from dynafs.aiohttp_internals import check_aiohttp
-from dynafs.cli.nodes.errors import message_with_cure
+from dynafs.cli.nodes.errors import message_with_advice
 from dynafs.cli.nodes.kept_login import check_login, login_warnings
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.machine.copies import check_single
@@ -96,7 +96,7 @@ def run_check(launch: Launch, paths: Sequence[Path], nodes_per_disk: int, *, wit
     except ConfigError as error:
         found.problems += error.problems
     except (DynafsError, OSError) as error:
-        found.problems.append(message_with_cure(error))
+        found.problems.append(message_with_advice(error))
     if as_json:
         print_json(found)
     for warning in [*found.warnings, *(f"{member} does not answer" for member in found.unreached)]:

@@ -54,8 +54,8 @@ class SupervisorLink:
                 end_failures(GROWTH)
             except DynafsError as error:
                 # Else the status would advise waiting for the machine's start.
-                cure = f"let the new disks join: {error.message}"
-                count_failure(GROWTH, error.code, REPEATED._replace(duration_min=BRIEF), cure)
+                advice = f"let the new disks join: {error.message}"
+                count_failure(GROWTH, error.code, REPEATED._replace(duration_min=BRIEF), advice)
                 if error.message != logged and not isinstance(error, RingChanged):
                     logged = error.message
                     get_logger().warning("machine.growth_delayed", reason=logged)

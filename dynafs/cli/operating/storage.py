@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from dynafs.cli.nodes.commands import ConfigOption, DataOption, SetOption, launch_of
-from dynafs.cli.nodes.errors import message_with_cure
+from dynafs.cli.nodes.errors import message_with_advice
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, human_size
 from dynafs.cli.terminal import err, out
 from dynafs.config import Settings
@@ -58,7 +58,7 @@ def rebuild(
                 out.say("restored index/CURRENT; the records are kept")
             count = rebuild_index(directory, settings.storage)
     except (DynafsError, OSError) as error:
-        fail(message_with_cure(error), EXIT_USAGE)
+        fail(message_with_advice(error), EXIT_USAGE)
     out.say(f"{count} chunks indexed")
 
 
@@ -79,7 +79,7 @@ def restore(
     try:
         run_restore(_stopped_node(context, data, config, assignments), checkpoint, is_confirmed=yes)
     except (DynafsError, OSError) as error:
-        fail(message_with_cure(error), EXIT_USAGE)
+        fail(message_with_advice(error), EXIT_USAGE)
 
 
 @storage_app.command("move-index")
@@ -94,7 +94,7 @@ def move(
         former = move_index(settings, token_hex(4))
         home = index_home_of(settings)
     except (DynafsError, OSError) as error:
-        fail(message_with_cure(error), EXIT_USAGE)
+        fail(message_with_advice(error), EXIT_USAGE)
     out.say(f"the index is already in {home}" if former is None else f"moved the index from {former} to {home}")
 
 
@@ -184,7 +184,7 @@ def export(
     except BrokenPipeError:
         raise
     except (DynafsError, OSError) as error:
-        fail(message_with_cure(error), EXIT_USAGE, [f"the export to {to} did not finish"] if counts else [])
+        fail(message_with_advice(error), EXIT_USAGE, [f"the export to {to} did not finish"] if counts else [])
     written = counts["exported"] + counts["renamed"]
     out.say(f"objects exported: {written:,} ({human_size(size_bytes)}), listed in {to / REPORT_FILE}")
     if counts["incomplete"]:

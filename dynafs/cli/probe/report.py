@@ -16,14 +16,14 @@ _VERDICTS = ("healthy", "warning", "degraded", "unavailable", "unknown")
 class StepFailed(Exception):
     """A step of the probe has failed, and would fail for clients, too.
 
-    cure: what the operator should do.
+    advice: what the operator should do.
     step: the step to blame, if it is an earlier one than the step in progress.
     """
 
-    def __init__(self, text: str, cure: str, step: Step | None = None) -> None:
+    def __init__(self, text: str, advice: str, step: Step | None = None) -> None:
         super().__init__(text)
         self.text = text
-        self.cure = cure
+        self.advice = advice
         self.step = step
 
 
@@ -49,11 +49,11 @@ class Address(msgspec.Struct):
         """Note the step at which the probe ends."""
         self.failed = failure.step or step
         text = f"{self.name} fails at the step '{self.failed}': {failure.text}"
-        self.problems.append(Problem("unavailable", text, failure.cure))
+        self.problems.append(Problem("unavailable", text, failure.advice))
 
-    def warn(self, text: str, cure: str) -> None:
+    def warn(self, text: str, advice: str) -> None:
         """Note what does not keep all clients from working."""
-        self.problems.append(Problem("warning", f"{self.name}: {text}", cure))
+        self.problems.append(Problem("warning", f"{self.name}: {text}", advice))
 
 
 class ProbeReport(msgspec.Struct, frozen=True):

@@ -84,8 +84,8 @@ class Visit:
         if theirs_s is not None and abs(offset_s := theirs_s - time.time()) > OFFSET_S_MAX:
             text = f"its clock is {abs(offset_s):.0f} s {'ahead of' if offset_s > 0 else 'behind'} this machine's"
             if abs(offset_s) > SKEW_S_MAX:
-                raise StepFailed(f"{text}, so signatures are refused", diagnosis.CLOCK_CURE)
-            address.warn(f"{text}; from {SKEW_S_MAX} s on, signatures are refused", diagnosis.CLOCK_CURE)
+                raise StepFailed(f"{text}, so signatures are refused", diagnosis.CLOCK_ADVICE)
+            address.warn(f"{text}; from {SKEW_S_MAX} s on, signatures are refused", diagnosis.CLOCK_ADVICE)
 
     async def _ask_for_s3(self) -> None:
         assert self._space.key is not None
@@ -93,11 +93,11 @@ class Visit:
         response = await self._send(request, is_signed=False)
         if response.status != HTTPStatus.OK:
             error = refusal(self._address.url, response.status, response.body, response.headers)
-            raise StepFailed(error.message, diagnosis.OTHER_SERVER_CURE)
+            raise StepFailed(error.message, diagnosis.OTHER_SERVER_ADVICE)
         try:
             endpoints = msgspec.json.decode(response.body, type=Session).endpoints
         except (msgspec.MsgspecError, ValueError, RecursionError):
-            raise StepFailed("the response is not that of a dynafs node", diagnosis.OTHER_SERVER_CURE) from None
+            raise StepFailed("the response is not that of a dynafs node", diagnosis.OTHER_SERVER_ADVICE) from None
         self.s3_url = endpoints.s3_url if endpoints else ""
         if not self.s3_url:
             self._address.warn("S3 is off, so no object was written there", "set s3.listen on the node")
@@ -116,7 +116,7 @@ class Visit:
         # A node's error has a length only if it has a body, which that for a HEAD has not.
         has_body = head.headers.get("Content-Length", "0") != "0"
         if head.is_from_node and head.status == HTTPStatus.FORBIDDEN and (has_body or get.status != head.status):
-            raise StepFailed("HEAD is turned into GET, so its signature fails", diagnosis.CACHE_CURE)
+            raise StepFailed("HEAD is turned into GET, so its signature fails", diagnosis.CACHE_ADVICE)
         if not head.is_from_node:
             raise diagnosis.unexpected(head)
         self._check_arrival(await self._send(Request("GET", path, headers={**METADATA, "range": "bytes=1-2"})))
@@ -124,7 +124,7 @@ class Visit:
             self._check_arrival(await self._send(Request("GET", path, headers=OF_TRANSFER)))
         except StepFailed as failure:
             text = f"clients that sign Content-Length: 0 or Connection cannot read: {failure.text}"
-            self._address.warn(text, diagnosis.TRANSFER_CURE)
+            self._address.warn(text, diagnosis.TRANSFER_ADVICE)
 
     def _check_arrival(self, response: Response) -> None:
         """Raise StepFailed unless a node has accepted the signature."""
@@ -149,8 +149,10 @@ class Visit:
                 if response.status != HTTPStatus.REQUEST_ENTITY_TOO_LARGE or response.is_from_node:
                     continue
                 if size_bytes == PART_SIZE_BYTES:
-                    raise StepFailed("a proxy refuses bodies of 8 MiB, the usual size of a part", diagnosis.LIMIT_CURE)
-                self._address.warn("a proxy takes bodies of 8 MiB, but not the 5 GiB of S3", diagnosis.LIMIT_CURE)
+                    raise StepFailed(
+                        "a proxy refuses bodies of 8 MiB, the usual size of a part", diagnosis.LIMIT_ADVICE
+                    )
+                self._address.warn("a proxy takes bodies of 8 MiB, but not the 5 GiB of S3", diagnosis.LIMIT_ADVICE)
 
     async def _store_small(self) -> None:
         path = f"{self._folder}/{quote(ODD_NAME)}"
@@ -158,7 +160,7 @@ class Visit:
         await self._expect(200, Request("PUT", path, headers={**METADATA, "content-type": "text/html"}, body=CONTENT))
         part = await self._expect(206, Request("GET", path, headers={"range": "bytes=1-2"}))
         if part.body != CONTENT[1:3]:
-            raise StepFailed("a range comes back with other bytes", diagnosis.UNCHANGED_CURE)
+            raise StepFailed("a range comes back with other bytes", diagnosis.UNCHANGED_ADVICE)
         await self._read_and_delete(path, CONTENT, METADATA)
 
     async def _store_parts(self) -> None:
@@ -182,13 +184,13 @@ class Visit:
         found = await self._expect(200, Request("GET", path, headers={"accept-encoding": "gzip"}))
         if found.body != content:
             how = "compressed" if "Content-Encoding" in found.headers else "with other bytes"
-            raise StepFailed(f"the object comes back {how}", f"{diagnosis.UNCHANGED_CURE}; in nginx: gzip off")
+            raise StepFailed(f"the object comes back {how}", f"{diagnosis.UNCHANGED_ADVICE}; in nginx: gzip off")
         head = await self._expect(200, Request("HEAD", path))
         _check_headers(head, {**metadata, "content-length": str(len(content)), "etag": None})
         await self._expect(204, Request("DELETE", path))
         after = await self._send(Request("GET", path, headers={"accept-encoding": "gzip"}))
         if after.status == HTTPStatus.OK:
-            raise StepFailed("a deleted object is still served", diagnosis.CACHE_CURE)
+            raise StepFailed("a deleted object is still served", diagnosis.CACHE_ADVICE)
         if after.status != HTTPStatus.NOT_FOUND:
             raise diagnosis.unexpected(after)
 
@@ -210,4 +212,4 @@ def _check_headers(response: Response, wanted: Mapping[str, str | None]) -> None
     for name, value in wanted.items():
         if name not in response.headers or value not in (None, response.headers[name]):
             text = f"the header {name} of the response to {response.request.method} is dropped or changed"
-            raise StepFailed(text, diagnosis.UNCHANGED_CURE)
+            raise StepFailed(text, diagnosis.UNCHANGED_ADVICE)

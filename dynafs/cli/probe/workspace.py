@@ -30,7 +30,7 @@ from dynafs.errors.names import name_list
 
 STANDING_BUCKET = "dynafs-probe"
 _GRANTS: dict[str, Sequence[BucketRight]] = {STANDING_BUCKET: ("read", "write"), f"{STANDING_BUCKET}-*": ("admin",)}
-_STANDING_CURE = (
+_STANDING_ADVICE = (
     f"give the probe a bucket that stays, without versioning and events: `dynafs mb {STANDING_BUCKET}`, "
     "and a key with read and write in it"
 )
@@ -77,7 +77,7 @@ class Workspace:
         self.bucket = self.run
         await self._get_key()
         if self.key is not None and (reason := await self._get_bucket(ring)):
-            self.problems.append(Problem("warning", f"the probe has written no object: {reason}", _STANDING_CURE))
+            self.problems.append(Problem("warning", f"the probe has written no object: {reason}", _STANDING_ADVICE))
 
     async def _get_key(self) -> None:
         session = await self._owner.session()
@@ -86,8 +86,8 @@ class Workspace:
         if not self._is_operator:
             self.key = _key_in(token, session.id)
             if self.key is None:
-                cure = "use --token or set DYNAFS_TOKEN: an access key as ID.SECRET, or the node's http.token"
-                self.problems.append(Problem("warning", "the probe has no key to sign requests with", cure))
+                advice = "use --token or set DYNAFS_TOKEN: an access key as ID.SECRET, or the node's http.token"
+                self.problems.append(Problem("warning", "the probe has no key to sign requests with", advice))
             return
         # http.token cannot sign for S3, and an operator's key should not go to addresses that are in doubt.
         expires_unix_ms = (self._started_s + PROBE_LIFETIME_S) * 1000
@@ -148,8 +148,10 @@ class Workspace:
         except DynafsError as error:
             # What this key may not delete, it has not stored.
             if not (isinstance(error, ServerRefused) and error.status in (HTTPStatus.NOT_FOUND, HTTPStatus.FORBIDDEN)):
-                cure = "run `dynafs status --probe` again when the cluster is healthy: it removes what probes have left"
-                self.problems.append(Problem("warning", f"the probe could not remove {what}: {error.message}", cure))
+                advice = (
+                    "run `dynafs status --probe` again when the cluster is healthy: it removes what probes have left"
+                )
+                self.problems.append(Problem("warning", f"the probe could not remove {what}: {error.message}", advice))
 
     async def _remove_bucket(self, name: str) -> None:
         await self._remove_objects(name, name)

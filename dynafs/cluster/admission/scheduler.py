@@ -9,7 +9,7 @@ afterwards, so a request that waits for a disk, a peer or its client keeps nobod
 What its steps really take is charged to its client (`tickets`). A client that has used less than its share does not
 queue at all, and its turn keeps iterations short for a moment. Only then, since short iterations are less efficient.
 
-Alternatives: a limit on requests in flight, like the seats of Kubernetes' API Priority and Fairness, would starve hard
+Alternatives: a limit on requests in flight, as in Kubernetes' API Priority and Fairness, would starve hard
 disks and distant sites, which need many. The virtual clock is that of fair queuing, and the quota is Seastar's.
 """
 

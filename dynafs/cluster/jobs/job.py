@@ -183,8 +183,8 @@ class Job(Steps):
     def _count(self, error: BaseException) -> None:
         if blame_of(error) == "node":
             self._is_to_blame = True
-            cure = f"remove the cause, then run {run_command(NODE, self.status.name)}"
-            count_failure(work_of(self.status.name), public_text(error), _FAILING, cure)
+            advice = f"remove the cause, then run {run_command(NODE, self.status.name)}"
+            count_failure(work_of(self.status.name), public_text(error), _FAILING, advice)
 
     @property
     def has_error(self) -> bool:

@@ -223,12 +223,12 @@ class S3Body(DeclaredBody):
         Raises S3Error if the body is too large, and Overloaded.
         """
         found = bytearray()
-        with memory.open(min(self.size_bytes or SIZE_BYTES_MAX, SIZE_BYTES_MAX), self._pace) as seat:
+        with memory.open(min(self.size_bytes or SIZE_BYTES_MAX, SIZE_BYTES_MAX), self._pace) as reservation:
             async for piece in self.pieces():
                 if len(found) + len(piece) > SIZE_BYTES_MAX:
                     raise S3Error("EntityTooLarge", f"the XML may have at most {SIZE_BYTES_MAX} bytes")
-                if not seat.try_grow(len(piece)):
-                    await seat.grow(len(piece))
+                if not reservation.try_grow(len(piece)):
+                    await reservation.grow(len(piece))
                 found += piece
         for field, algorithm, digest in self.expected:
             hasher = sha256() if algorithm == "sha-256" else md5(usedforsecurity=False)

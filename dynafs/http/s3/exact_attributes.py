@@ -66,7 +66,7 @@ async def attributes_in_body(call: S3Call, services: Services) -> tuple[S3Call, 
     if any(name.lower().startswith((META_PREFIX, TAGS_HEADER.lower())) for name in call.headers):
         raise S3Error("InvalidRequest", f"with {ATTRIBUTES_IN_BODY}, metadata and tags belong in the body")
     body, _ = call.body(services, has_checksum=False)
-    fields = _fields_in(await body.whole(services.seats))
+    fields = _fields_in(await body.whole(services.upload_buffers))
     attributes = attributes_of(fields, is_exact=True)
     tags = given_field(fields)
     size_bytes_max = max(services.settings.http.headers_total_size_bytes_max, FIELDS_SIZE_BYTES_MAX)

@@ -143,7 +143,7 @@ def _warn_of_invalid_authority(authority: x509.Certificate, directory: Path, now
     valid_from = authority.not_valid_before_utc
     valid_until = authority.not_valid_after_utc
     if not valid_from <= now <= valid_until:
-        cure = (
+        advice = (
             f"if this machine's clock is right, delete {CA_KEY_FILE} and {CA_FILE} in {directory} and restart; copy "
             f"the new {CA_KEY_FILE} to the other nodes and restart them, and give clients the new {CA_FILE}"
         )
@@ -151,7 +151,7 @@ def _warn_of_invalid_authority(authority: x509.Certificate, directory: Path, now
             "certificate.authority_invalid",
             valid_from=valid_from.isoformat(),
             valid_until=valid_until.isoformat(),
-            next=cure,
+            next=advice,
         )
 
 
@@ -159,8 +159,8 @@ def _warn_of_short_domains(domains: tuple[str, ...]) -> None:
     """OpenSSL matches a wildcard only if at least two labels follow it."""
     for domain in domains:
         if "." not in (label := domain.removesuffix(".")):
-            cure = f"use two labels in s3.domains, such as s3.{label}, or list each BUCKET.{label} in http.tls_names"
-            log.warning("certificate.domain_too_short", domain=domain, next=cure)
+            advice = f"use two labels in s3.domains, such as s3.{label}, or list each BUCKET.{label} in http.tls_names"
+            log.warning("certificate.domain_too_short", domain=domain, next=advice)
 
 
 def _hosts_of(settings: Settings) -> list[str]:

@@ -41,7 +41,7 @@ from dynafs.local.ports import Clock
 STREAKS_MAX = 64
 #: A supervisor sends the paths and problems of all its nodes in one message.
 TEXT_LENGTH_MAX = 300
-#: Stands for the name of the node in a cure.
+#: Stands for the name of the node in advice.
 NODE = "{node}"
 
 _current: ContextVar["Failures | None"] = ContextVar("failures", default=None)
@@ -86,7 +86,7 @@ REPLICA = REPEATED._replace(level="degraded", misses_writes=True)
 class Failing(msgspec.Struct, frozen=True):
     """A streak of failures that counts as a problem.
 
-    work, error, cure: what was passed to `count_failure` for the latest failure.
+    work, error, cure: the work, error and advice that were passed to `count_failure` for the latest failure.
     """
 
     level: Level
@@ -115,7 +115,7 @@ class _Streak:
     successes: int = 0
     in_a_row: int = 0
     error: str = ""
-    cure: str = ""
+    advice: str = ""
 
     def add(self, now: float) -> None:
         self.in_a_row = 1 if self.has_succeeded else self.in_a_row + 1
@@ -138,10 +138,10 @@ class _Streak:
     def report(self, work: str, now: float) -> Failing:
         rule = self.rule
         error = sendable(self.error)
-        cure = sendable(self.cure)
+        advice = sendable(self.advice)
         is_total = self.in_a_row >= rule.count_min and not self.has_succeeded and now - self.latest < rule.quiet
         level = "warning" if rule.level == "unavailable" and not is_total else rule.level
-        return Failing(level, sendable(work), error, cure, self.count, self.since_unix_ms, rule.is_effect)
+        return Failing(level, sendable(work), error, advice, self.count, self.since_unix_ms, rule.is_effect)
 
 
 class Failures:
@@ -159,7 +159,7 @@ class Failures:
         """Collect the failures of the current context, and of all that is started from it."""
         _current.set(self)
 
-    def add(self, work: str, error: str, rule: Rule, cure: str) -> None:
+    def add(self, work: str, error: str, rule: Rule, advice: str) -> None:
         """See `count_failure`."""
         key = work, rule.is_effect
         with self._lock:
@@ -169,7 +169,7 @@ class Failures:
             streak = self._streaks.setdefault(key, _Streak(rule, self._clock.wall_ms(), now))
             streak.rule = rule
             streak.error = error
-            streak.cure = cure
+            streak.advice = advice
             streak.add(now)
             if rule.misses_writes and streak.is_problem:
                 self.note_missed()
@@ -228,16 +228,16 @@ def sendable(text: str) -> str:
     return os.fsencode(text).decode(errors="replace")[:TEXT_LENGTH_MAX]
 
 
-def count_failure(work: str, error: str, rule: Rule = REPEATED, cure: str = "") -> None:
+def count_failure(work: str, error: str, rule: Rule = REPEATED, advice: str = "") -> None:
     """Count a failure of this node.
 
     The texts go to webhooks, so they must contain no secret and nothing that a client sent.
 
     work: the words that complete "the node fails to", such as "read /etc/dynafs/key.pem".
-    cure: what to do on the node's machine, if that is known.
+    advice: what to do on the node's machine, if that is known.
     """
     if (failures := _current.get()) is not None:
-        failures.add(work, error, rule, cure)
+        failures.add(work, error, rule, advice)
 
 
 def count_replica_failure(error: BaseException, *, is_write: bool) -> None:
@@ -256,7 +256,7 @@ def note_missed_write() -> None:
 
 
 def count_file_failure(work: str, error: OSError, path: Path, rule: Rule) -> None:
-    """Like `count_failure`, with the cure if the error is an obstacle."""
+    """Like `count_failure`, with the advice if the error is an obstacle."""
     obstacle = obstacle_of(error, path) or Obstacle(str(error.strerror), "")
     count_failure(work, obstacle.text, rule, obstacle.cure)
 

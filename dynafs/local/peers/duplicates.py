@@ -4,9 +4,9 @@ Both have the node's name and key, but each would lack the writes that the other
 address* is the one in `cluster.members`, else the one in the ring. Only a call to it shows which process is there,
 because a clone may claim that address too.
 
-- The process at the listed address takes the node's place, its *seat*, from any other one at once.
+- The process at the listed address takes the node's place from any other one at once.
 - A process that has run beside that one is a copy, and is admitted only once the listed address leads to it.
-- Otherwise the seated process stays until it stops or falls silent, and any other may follow it. So a node that has
+- Otherwise the admitted process stays until it stops or falls silent, and any other may follow it. So a node that has
   moved need not wait for DNS caches.
 
 A successor is checked like any copied disk (`membership.rollback_watch`). That check runs at the start, so a process
@@ -48,17 +48,17 @@ def address_checksum(address: str) -> int:
 
 
 @dataclass
-class _Seat:
+class _Place:
     #: the latest processes that were admitted; the last one has the address and the connections
     processes: deque[bytes] = field(default_factory=lambda: deque(maxlen=100))
     address: str = ""
     connections: WeakSet[FramedConnection] = field(default_factory=WeakSet)
-    #: {process that was refused: the loop time at which it first found the seat free}
+    #: {process that was refused: the loop time at which it first found the place free}
     waiting: dict[bytes, float] = field(default_factory=dict)
     #: {process: the loop time of its first refusal}
     refused_s: dict[bytes, float] = field(default_factory=dict)
     listed_address: str = ""
-    #: the processes that have answered at that address since the seat was last taken
+    #: the processes that have answered at that address since the place was last taken
     listed: set[bytes] = field(default_factory=set)
     #: the latest processes that have run beside the one at the listed address
     copies: deque[bytes] = field(default_factory=lambda: deque(maxlen=100))
@@ -95,7 +95,7 @@ class Duplicates:
         in_ring: Callable[[], Mapping[str, str]] = dict,
         probe: Callable[[str, str], None] = lambda *_: None,
     ) -> None:
-        """Begin with all seats free.
+        """Begin with all places free.
 
         in_settings, in_ring: {node: its address}.
         probe: starts a call to a node at an address, so that `admit` learns which process is there.
@@ -107,7 +107,7 @@ class Duplicates:
         #: A running process connects again within this time.
         self._return_s = 2 * (timeouts.connect_s + timeouts.reconnect_max_s)
         self._now_s = asyncio.get_running_loop().time
-        self._seats = defaultdict[str, _Seat](_Seat)
+        self._places = defaultdict[str, _Place](_Place)
         #: {node: loop time of its latest refusal}
         self._refused_s: dict[str, float] = {}
         #: {node: (loop time, reason)} of its latest refusal that no restart explains
@@ -122,20 +122,20 @@ class Duplicates:
         process = peer.process
         if not process:
             return
-        seat = self._seats[peer.node]
-        seat.list_at(self.listed_address(peer.node))
-        if peer.is_duplicate and not seat.processes:
+        place = self._places[peer.node]
+        place.list_at(self.listed_address(peer.node))
+        if peer.is_duplicate and not place.processes:
             # This node has just started, and would otherwise choose the process that the others refuse.
-            seat.waiting.setdefault(process, self._now_s())
+            place.waiting.setdefault(process, self._now_s())
         if peer.lost_address:
-            seat.note_copy(process)
+            place.note_copy(process)
         if connection.dialled and self._is_listed(peer, connection.dialled):
-            seat.listed.add(process)
-        if seat.is_copy(process):
+            place.listed.add(process)
+        if place.is_copy(process):
             self._refuse(peer, connection, IS_COPY)
-        if process != seat.holder:
-            self._take_seat(seat, peer, connection)
-        seat.connections.add(connection)
+        if process != place.holder:
+            self._take_place(place, peer, connection)
+        place.connections.add(connection)
 
     def _is_listed(self, peer: Hello, address: str) -> bool:
         if peer.lost_address and peer.node not in self._in_settings:
@@ -143,39 +143,39 @@ class Duplicates:
             return address_checksum(address) == peer.lost_address
         return address == self.listed_address(peer.node)
 
-    def _take_seat(self, seat: _Seat, peer: Hello, connection: FramedConnection) -> None:
-        """Give the seat to another process than its holder. Raises RemoteProtocolError."""
+    def _take_place(self, place: _Place, peer: Hello, connection: FramedConnection) -> None:
+        """Give the place to another process than its holder. Raises RemoteProtocolError."""
         process = peer.process
-        is_listed = process in seat.listed
-        outranks_holder = is_listed and seat.holder not in seat.listed
-        if not outranks_holder and self._must_wait(seat, process):
-            self._refuse(peer, connection, _placement(seat, process))
-        if process in seat.processes:
-            self._refuse(peer, connection, MUST_RESTART if is_listed else _placement(seat, process))
-        seat.disconnect()
-        seat.processes.append(process)
-        seat.address = _address_of(peer, connection)
-        seat.listed &= {process}
+        is_listed = process in place.listed
+        outranks_holder = is_listed and place.holder not in place.listed
+        if not outranks_holder and self._must_wait(place, process):
+            self._refuse(peer, connection, _placement(place, process))
+        if process in place.processes:
+            self._refuse(peer, connection, MUST_RESTART if is_listed else _placement(place, process))
+        place.disconnect()
+        place.processes.append(process)
+        place.address = _address_of(peer, connection)
+        place.listed &= {process}
         self.forget_refusal(peer.node)
 
-    def _must_wait(self, seat: _Seat, process: bytes) -> bool:
+    def _must_wait(self, place: _Place, process: bytes) -> bool:
         now_s = self._now_s()
-        if any(one.is_open and now_s < one.heard_at + self._silence_s for one in seat.connections):
-            seat.waiting[process] = math.inf
-        elif seat.waiting.get(process) == math.inf:
+        if any(one.is_open and now_s < one.heard_at + self._silence_s for one in place.connections):
+            place.waiting[process] = math.inf
+        elif place.waiting.get(process) == math.inf:
             # After a network failure both call again, and the clone may be first.
-            seat.waiting[process] = now_s
-        return now_s < seat.waiting.get(process, -math.inf) + self._return_s
+            place.waiting[process] = now_s
+        return now_s < place.waiting.get(process, -math.inf) + self._return_s
 
     def _refuse(self, peer: Hello, connection: FramedConnection, placement: str) -> NoReturn:
         """Note a refusal, and raise it. placement: the mark that says which process is at the listed address."""
-        seat = self._seats[peer.node]
-        seat.refused_s.setdefault(peer.process, self._now_s())
-        is_proven = not _may_be_restart(seat, peer.process)
+        place = self._places[peer.node]
+        place.refused_s.setdefault(peer.process, self._now_s())
+        is_proven = not _may_be_restart(place, peer.process)
         finding = STARTED_TWICE if is_proven else _UNPROVEN
-        other = "another address" if seat.holder in (b"", peer.process) else seat.address
+        other = "another address" if place.holder in (b"", peer.process) else place.address
         reason = f"{peer.node} {finding}: at {other}, and at {_address_of(peer, connection)}, which is refused"
-        listed = seat.listed_address
+        listed = place.listed_address
         if listed and not connection.dialled:
             # While a connection to the holder stands, nothing else may call that address.
             self._probe(peer.node, listed)
@@ -183,14 +183,14 @@ class Duplicates:
             reason += f"; {placement} {listed}"
         # An address in the ring may be that of a copy. Only the refused process can tell, by the ring that it has.
         if is_proven and placement == IS_COPY and peer.node in self._in_settings:
-            seat.note_copy(peer.process)
+            place.note_copy(peer.process)
         self.note_refusal(peer.node, reason)
         raise RemoteProtocolError(reason)
 
     def disconnect_all(self) -> None:
         """Close all connections from and to the admitted processes."""
-        for seat in self._seats.values():
-            seat.disconnect()
+        for place in self._places.values():
+            place.disconnect()
 
     def note_refusal(self, node: str, reason: str) -> None:
         """Note that a process was refused, which may be this one."""
@@ -218,15 +218,15 @@ def _address_of(peer: Hello, connection: FramedConnection) -> str:
     return peer.address if peer.address.startswith(f"{host}:") else f"{peer.address} (host {host})"
 
 
-def _placement(seat: _Seat, process: bytes) -> str:
+def _placement(place: _Place, process: bytes) -> str:
     """Return the mark for a refused process that does not outrank the holder."""
-    if seat.holder not in seat.listed:
+    if place.holder not in place.listed:
         return _NONE_LISTED
-    return _BOTH_LISTED if process in seat.listed else IS_COPY
+    return _BOTH_LISTED if process in place.listed else IS_COPY
 
 
-def _may_be_restart(seat: _Seat, process: bytes) -> bool:
-    """Return whether a refused process is new, and the seated one has been silent since its first refusal."""
-    if not seat.processes or process in seat.processes or seat.is_copy(process):
+def _may_be_restart(place: _Place, process: bytes) -> bool:
+    """Return whether a refused process is new, and the admitted one has been silent since its first refusal."""
+    if not place.processes or process in place.processes or place.is_copy(process):
         return False
-    return not any(one.is_open and one.heard_at > seat.refused_s[process] for one in seat.connections)
+    return not any(one.is_open and one.heard_at > place.refused_s[process] for one in place.connections)

@@ -143,12 +143,14 @@ def read_identity(directory: Path, cluster: str, node: str) -> Identity | None:
     path = directory / IDENTITY_FILE
     if not exists(path):
         if files_in(directory / "segments") or exists(directory / "index"):
-            raise StoreRefused(f"{path} is missing but the directory holds data; {_identity_cure(path, cluster, node)}")
+            raise StoreRefused(
+                f"{path} is missing but the directory holds data; {_identity_advice(path, cluster, node)}"
+            )
         return None
     try:
         identity = msgspec.json.decode(path.read_bytes(), type=Identity)
     except (UnicodeDecodeError, msgspec.DecodeError) as error:
-        raise StoreRefused(f"{path} is damaged: {error}; {_identity_cure(path, cluster, node)}") from None
+        raise StoreRefused(f"{path} is damaged: {error}; {_identity_advice(path, cluster, node)}") from None
     if identity.format > DIRECTORY_FORMAT:
         raise StoreRefused(f"{directory} has format {identity.format}; this dynafs reads up to {DIRECTORY_FORMAT}")
     if (identity.cluster, identity.node) != (cluster, node):
@@ -159,7 +161,7 @@ def read_identity(directory: Path, cluster: str, node: str) -> Identity | None:
     return identity
 
 
-def _identity_cure(path: Path, cluster: str, node: str) -> str:
+def _identity_advice(path: Path, cluster: str, node: str) -> str:
     """Return the advice for a missing or damaged identity file, with a command that writes a new one."""
     generation = os.urandom(GENERATION_SIZE_BYTES).hex()
     # The former format is unknown, so no earlier release may open the directory.

@@ -133,7 +133,7 @@ def _check_owner(home: Path, cluster: str, node: str) -> None:
     if owner is None and (exists(home / "index") or exists(home / IDENTITY_FILE)):
         raise StoreRefused(
             f"{home} is not an index directory: it holds data but no {OWNER_FILE}; correct storage.index_dir. "
-            f"{_owner_cure(home, cluster, node)}"
+            f"{_owner_advice(home, cluster, node)}"
         )
     if owner is not None and (owner.cluster, owner.node) != (cluster, node):
         raise StoreRefused(
@@ -141,7 +141,7 @@ def _check_owner(home: Path, cluster: str, node: str) -> None:
         )
 
 
-def _owner_cure(home: Path, cluster: str, node: str) -> str:
+def _owner_advice(home: Path, cluster: str, node: str) -> str:
     command = writing_json(_Owner(cluster, node, []), home / OWNER_FILE)
     return f"If this is the index of node {node}, put that file back, or write it again: {command}"
 

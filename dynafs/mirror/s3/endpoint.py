@@ -20,7 +20,13 @@ from urllib3.exceptions import HTTPError
 from dynafs.errors import RequestInvalid
 from dynafs.mirror.locations import Location, endpoint_url
 from dynafs.mirror.report import MirrorFailed
-from dynafs.mirror.s3.cures import HINTS, STS_CURE, cure_for_connection, cure_for_other_service, cure_for_response
+from dynafs.mirror.s3.advice import (
+    HINTS,
+    STS_ADVICE,
+    advice_for_connection,
+    advice_for_other_service,
+    advice_for_response,
+)
 from dynafs.mirror.s3.fast_path import METHODS, FastPath
 
 T = TypeVar("T")
@@ -103,7 +109,7 @@ class Endpoint:
         try:
             self._client, self._fast_path = _connect(location, connections)
         except (ClientError, ResponseParserError) as error:  # the only requests so far were for credentials
-            raise RequestInvalid(location.role, f"{error}; {STS_CURE}") from None
+            raise RequestInvalid(location.role, f"{error}; {STS_ADVICE}") from None
         except ProfileNotFound as error:
             raise RequestInvalid(location.role, f"{error} in {os.getenv('AWS_CONFIG_FILE', '~/.aws/config')}") from None
         except (BotoCoreError, ValueError) as error:
@@ -167,17 +173,17 @@ class Endpoint:
             code, message = (error.response.get("Error", {}).get(name) or "" for name in ("Code", "Message"))
             status = error.response["ResponseMetadata"]["HTTPStatusCode"]
             text = f"{self.role}: {error.operation_name}: {message} ({code})"
-            if operation in _FIRST and (cure := cure_for_response(self.url, status, code, message)):
-                raise EndpointFailed(self.url, f"{text}; {cure}") from None
+            if operation in _FIRST and (advice := advice_for_response(self.url, status, code, message)):
+                raise EndpointFailed(self.url, f"{text}; {advice}") from None
             headers = error.response["ResponseMetadata"].get("HTTPHeaders")
             raise RequestFailed(text + HINTS.get(code, ""), status, code, headers) from None
         except _NoXml:
-            raise EndpointFailed(self.url, f"{self.role}: {cure_for_other_service(self.url)}") from None
+            raise EndpointFailed(self.url, f"{self.role}: {advice_for_other_service(self.url)}") from None
         except (BotoCoreError, HTTPError, ResponseParserError, ParseError) as error:
             if isinstance(error.__context__, RequestFailed):  # reading the body from the other endpoint failed
                 raise error.__context__ from None
-            if operation in _FIRST and (cure := cure_for_connection(self.url, error)):
-                raise EndpointFailed(self.url, f"{self.role}: {cure}") from None
+            if operation in _FIRST and (advice := advice_for_connection(self.url, error)):
+                raise EndpointFailed(self.url, f"{self.role}: {advice}") from None
             raise RequestFailed(f"{self.role}: {str(error)[:500]}") from None
 
     def buckets(self) -> list[str]:
@@ -186,7 +192,7 @@ class Endpoint:
         while token := pages[-1].get("ContinuationToken"):
             pages.append(self.call("list_buckets", ContinuationToken=token))
         if "Buckets" not in pages[0]:
-            raise EndpointFailed(self.url, f"{self.role}: {cure_for_other_service(self.url)}")
+            raise EndpointFailed(self.url, f"{self.role}: {advice_for_other_service(self.url)}")
         return [bucket["Name"] for page in pages for bucket in page.get("Buckets", ())]
 
     def create_bucket(self, name: str, *, has_lock: bool) -> None:

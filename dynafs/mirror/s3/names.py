@@ -15,19 +15,19 @@ def create_bucket(source: Folder, target: Folder, *, has_lock: bool, is_dry_run:
     """
     name = target.bucket
     is_valid = S3_BUCKET_PATTERN.fullmatch(name) is not None
-    cure = (
+    advice = (
         f"give it another name with --map-bucket {source.bucket}={_suggestion(name)}, "
         f"or create it first if the target is dynafs: dynafs mb {name}"
     )
     if is_dry_run:
         if not is_valid:
-            raise MirrorFailed(f"target: S3 refuses to create a bucket named {name}; {cure}")
+            raise MirrorFailed(f"target: S3 refuses to create a bucket named {name}; {advice}")
         return
     try:
         target.endpoint.create_bucket(name, has_lock=has_lock)
     except RequestFailed as error:
         if error.status == 400 and not is_valid:
-            raise MirrorFailed(f"{error}; {cure}") from None
+            raise MirrorFailed(f"{error}; {advice}") from None
         if error.code in ("BucketAlreadyExists", "InvalidBucketName"):
             raise MirrorFailed(f"{error}; choose another name with --map-bucket {source.bucket}=NAME") from None
         raise

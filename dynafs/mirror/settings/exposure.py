@@ -55,17 +55,17 @@ def check_withheld_acls(context: Context, own: OwnAccess) -> None:
     if source.acl_mode == "private-only":
         if not (is_open(Access(target.bucket, {}, ours)) or has_public_grants(source)):
             return
-        cure = f"run on the target, and mirror again: {command}"
+        advice = f"run on the target, and mirror again: {command}"
     else:
-        cure = f"to leave them closed, run on the target: {command}"
+        advice = f"to leave them closed, run on the target: {command}"
         if source.prefix == target.prefix:
             theirs = read_setting(target, SettingName.POLICY)
             policy = edited(target.bucket, theirs, added=missing_denies(target.bucket, theirs, ours))
             own.offer(SettingName.POLICY, policy)
             command = policy_command(target.bucket, policy, is_dynafs=True)
-            cure = f"add the source's Deny to the target, and mirror again: {command}; {cure}"
+            advice = f"add the source's Deny to the target, and mirror again: {command}; {advice}"
     context.report.error(
-        target.name(), f"visitors have lost objects whose ACL public-read would open more than on the source; {cure}"
+        target.name(), f"visitors have lost objects whose ACL public-read would open more than on the source; {advice}"
     )
 
 

@@ -60,11 +60,11 @@ class Outages:
 
     def check(self, ours: Access, theirs: Access) -> None:
         """Report an error if the target lacks something that it has shown and the source shows."""
-        cures = [(one, cure) for one in self.shown if (cure := self._cure(one, ours, theirs))]
-        self.shown = [one for one, _ in cures]
+        outages = [(one, advice) for one in self.shown if (advice := self._advice(one, ours, theirs))]
+        self.shown = [one for one, _ in outages]
         self._ledger.record_setting(self._bucket, _SHOWN, self.shown)
-        if cures:
-            self._context.report.error(self._context.target.name(), _OUTAGE.format(cures[0][1]))
+        if outages:
+            self._context.report.error(self._context.target.name(), _OUTAGE.format(outages[0][1]))
 
     def check_given(self, ours: Access, theirs: Access) -> None:
         """Report an error if a copied Deny has closed something of the operator's. Call it before `check`."""
@@ -100,7 +100,7 @@ class Outages:
         arns = (f"arn:aws:s3:::{self._bucket}/{key}" for key, _, copies in self._inventory.histories() if copies)
         return any(all(one.matches(arn) for one in paths) for arn in arns)
 
-    def _cure(self, before: Access, ours: Access, theirs: Access) -> str:
+    def _advice(self, before: Access, ours: Access, theirs: Access) -> str:
         if not shows_more(before, theirs):
             return ""
         space = space_of(before, ours, theirs)

@@ -18,7 +18,7 @@ from dynafs.mirror.s3.folder import Entry, Folder
 from dynafs.mirror.s3.uploads import PROBE, abort_upload
 
 _WARNING = "encrypted objects get plain copies{}; --require-encryption refuses that"
-_CURE = "give it one; on dynafs: `dynafs encryption on`, then `dynafs encryption bucket {} on`"
+_ADVICE = "give it one; on dynafs: `dynafs encryption on`, then `dynafs encryption bucket {} on`"
 
 
 class PlainCopies:
@@ -41,7 +41,7 @@ class PlainCopies:
         if self._context.options.require_encryption and not (self._target_encrypts or self._is_untried):
             raise MirrorFailed(
                 "--require-encryption: no object was copied, because the target's bucket shows no default encryption; "
-                + _CURE.format(self._context.target.bucket)
+                + _ADVICE.format(self._context.target.bucket)
             )
 
     def before_copy(self, original: Entry) -> None:

@@ -117,7 +117,7 @@ class ChunkerServices(NamedTuple):
 
     sending: the memory budget for chunks on their way to their owners.
     chunks_in_flight: how much one upload may have on its way, counted in slices.
-    seats, spool: the memory budget and the disk space for chunks that are still arriving.
+    upload_buffers, spool: the memory budget and the disk space for chunks that are still arriving.
     """
 
     chunks: ReplicatedChunks
@@ -127,7 +127,7 @@ class ChunkerServices(NamedTuple):
     inline_limit_bytes: int
     chunks_in_flight: int
     lease_terms: LeaseTerms
-    seats: ByteBudget
+    upload_buffers: ByteBudget
     spool: Spool
     claims: Claims
     pins: Pins
@@ -136,19 +136,19 @@ class ChunkerServices(NamedTuple):
 class Chunker:
     """Cuts one body into chunks and stores up to `chunks_in_flight` of them at a time."""
 
-    def __init__(self, services: ChunkerServices, plan: UploadPlan, seat: Reservation) -> None:
+    def __init__(self, services: ChunkerServices, plan: UploadPlan, reservation: Reservation) -> None:
         """Begin an upload with a new upload id.
 
-        seat: the memory reservation for the buffer of the next slice.
+        reservation: the memory for the buffer of the next slice.
         """
         self._services = services
         self._plan = plan
-        self._seat = seat
+        self._buffer_reservation = reservation
         self.upload_id = services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
         self._key = plan.target.name.key
         self._buffer = ChunkBuffer()
-        self._chunk = OpenChunk(services.seats, services.spool, plan.body.client)
-        self._parking = Parking(services.seats, plan.body.client)
+        self._chunk = OpenChunk(services.upload_buffers, services.spool, plan.body.client)
+        self._parking = Parking(services.upload_buffers, plan.body.client)
         self._slice_bytes = min(plan.chunk_size_bytes, SLICE_SIZE_BYTES)
         # The chunk that is arriving counts too, so that larger chunks take no more memory.
         fitting = (services.chunks_in_flight + 1) * self._slice_bytes // plan.chunk_size_bytes
@@ -210,9 +210,11 @@ class Chunker:
                 self._buffer.add(piece)
             raise
         await self._digests.add(*pieces)
-        self._seat.empty()
+        self._buffer_reservation.empty()
         parked_bytes = self._size_bytes % self._slice_bytes
-        self._seat.declare(max(self._plan.buffer_bytes(self._size_bytes - parked_bytes) - parked_bytes, 1))
+        self._buffer_reservation.declare(
+            max(self._plan.buffer_bytes(self._size_bytes - parked_bytes) - parked_bytes, 1)
+        )
 
     async def _send_if_whole(self, piece: memoryview) -> bool:
         """Fast path: send a piece that is exactly the next chunk, if the budget has room for it at once."""
@@ -221,13 +223,13 @@ class Chunker:
         is_last = end == plan.body.size_bytes and len(piece) < plan.chunk_size_bytes
         if self._size_bytes % plan.chunk_size_bytes or not (is_last or len(piece) == plan.chunk_size_bytes):
             return False
-        if (seat := self._services.seats.try_take(len(piece), plan.body.client)) is None:
+        if (reservation := self._services.upload_buffers.try_take(len(piece), plan.body.client)) is None:
             return False
-        with seat:
+        with reservation:
             self._size_bytes = end
             await self._digests.add(piece)
             await self._send([piece])
-        self._seat.declare(plan.buffer_bytes(end))
+        self._buffer_reservation.declare(plan.buffer_bytes(end))
         return True
 
     async def _end_slice(self) -> None:
@@ -235,16 +237,16 @@ class Chunker:
         await self._digests.add(*pieces)
         if self._size_bytes % self._plan.chunk_size_bytes and self._size_bytes != self._plan.body.size_bytes:
             await self._chunk.add(pieces)
-            self._seat.empty()
+            self._buffer_reservation.empty()
         else:
             await self._send(pieces)
-        self._seat.declare(self._plan.buffer_bytes(self._size_bytes))
+        self._buffer_reservation.declare(self._plan.buffer_bytes(self._size_bytes))
 
     async def _add(self, view: memoryview) -> None:
         """Buffer bytes for the next slice; waits until the budget has room for them."""
-        if not self._seat.try_grow(len(view)):
+        if not self._buffer_reservation.try_grow(len(view)):
             await self._chunk.spill()
-            await self._seat.grow(len(view))
+            await self._buffer_reservation.grow(len(view))
         self._buffer.add(view)
         self._size_bytes += len(view)
 
@@ -271,7 +273,7 @@ class Chunker:
             raise
         self._ids.append(chunk_id)
         self._all_ids.append(chunk_id)
-        self._seat.empty()
+        self._buffer_reservation.empty()
         if is_final and len(self._all_ids) == 1:
             await self._store(chunk_id, body, checksum, reservation)
             return

@@ -71,10 +71,10 @@ class BodyEncryptor:
         body = self._body._replace(size_bytes=size_bytes, expected=(), has_md5_etag=False)
         return plan._replace(body=body, describe=self._described)
 
-    async def blocks(self, source: AsyncIterator[bytes], seats: ByteBudget) -> AsyncIterator[bytes]:
+    async def blocks(self, source: AsyncIterator[bytes], upload_buffers: ByteBudget) -> AsyncIterator[bytes]:
         """Yield the blocks of a body, several at a time. Raises BodyIncomplete, DigestMismatch.
 
-        seats: the budget in which each of the node's uploads has a reservation.
+        upload_buffers: the budget in which each of the node's uploads has a reservation.
         """
         # Enough to be hashed and encrypted in a thread. No budget covers it, like the buffers of the connection.
         batch = ChunkBuffer()
@@ -85,7 +85,7 @@ class BodyEncryptor:
             del piece
             if announced_bytes is not None and self._size_bytes > announced_bytes:
                 break
-            if batch.size_bytes >= HANDED_SIZE_BYTES_MIN or seats.reservation_count > CROWD_COUNT:
+            if batch.size_bytes >= HANDED_SIZE_BYTES_MIN or upload_buffers.reservation_count > CROWD_COUNT:
                 yield await self._encrypted(batch.take_pieces())
         if announced_bytes not in (None, self._size_bytes):
             raise size_mismatch(self._size_bytes, announced_bytes or 0)

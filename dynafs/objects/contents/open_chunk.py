@@ -66,8 +66,8 @@ class OpenChunk:
     size_bytes: how much of the current chunk has been collected.
     """
 
-    def __init__(self, seats: ByteBudget, spool: Spool, client: Client | None) -> None:
-        self._seats = seats
+    def __init__(self, upload_buffers: ByteBudget, spool: Spool, client: Client | None) -> None:
+        self._upload_buffers = upload_buffers
         self._spool = spool
         self._client = client
         self._disk_timer: asyncio.TimerHandle | None = None
@@ -108,9 +108,9 @@ class OpenChunk:
             self.size_bytes += size_bytes
 
     def _keep(self, pieces: Sequence[Piece], percent_max: int) -> bool:
-        seats = self._seats
-        has_room = seats.held_bytes + SLICE_SIZE_BYTES <= seats.size_bytes * percent_max // 100
-        if not has_room or (reservation := seats.try_take(SLICE_SIZE_BYTES, self._client)) is None:
+        upload_buffers = self._upload_buffers
+        has_room = upload_buffers.held_bytes + SLICE_SIZE_BYTES <= upload_buffers.size_bytes * percent_max // 100
+        if not has_room or (reservation := upload_buffers.try_take(SLICE_SIZE_BYTES, self._client)) is None:
             return False
         for _, earlier in self._kept:
             earlier.restart()  # whether a client is slow depends on its time for a slice

@@ -35,8 +35,8 @@ Park = Callable[[], Awaitable[None]]
 class Parking:
     """Parks one upload between two of its pieces. The upload awaits `finish` before it touches its buffers."""
 
-    def __init__(self, seats: ByteBudget, client: Client | None) -> None:
-        self._seats = seats
+    def __init__(self, upload_buffers: ByteBudget, client: Client | None) -> None:
+        self._upload_buffers = upload_buffers
         self._client = client
         self._park: Park | None = None
         self._timer: asyncio.TimerHandle | None = None
@@ -67,7 +67,7 @@ class Parking:
         self._timer = None
         if self._park is None:
             return
-        if client.is_waited_for and self._seats.held_bytes > self._share_bytes(CROWDED_PERCENT):
+        if client.is_waited_for and self._upload_buffers.held_bytes > self._share_bytes(CROWDED_PERCENT):
             self._task = asyncio.create_task(self._run(self._park, client))
         else:
             self.allow(self._park)
@@ -77,11 +77,13 @@ class Parking:
             await park()
         except Overloaded:
             # Another upload needs one slice to keep, and one that arrives.
-            is_full = self._seats.held_bytes + 2 * SLICE_SIZE_BYTES > self._share_bytes(KEPT_WITHOUT_SPOOL_PERCENT_MAX)
+            is_full = self._upload_buffers.held_bytes + 2 * SLICE_SIZE_BYTES > self._share_bytes(
+                KEPT_WITHOUT_SPOOL_PERCENT_MAX
+            )
             if is_full and client.lag_s() >= LAG_WITHOUT_SPOOL_S_MAX:
                 client.cut()
             elif self._park is not None:
                 self.allow(park)
 
     def _share_bytes(self, percent: int) -> int:
-        return self._seats.size_bytes * percent // 100
+        return self._upload_buffers.size_bytes * percent // 100

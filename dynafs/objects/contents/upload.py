@@ -4,8 +4,8 @@ This runs on the entry node, between the HTTP handler and `publish`. A small bod
 record. A larger one is cut into chunks, which go to their owners first. Either way the result is a draft, a version
 that has no stamp yet.
 
-A seat is an upload's share of the node's buffer memory. A window limits the inline bytes in concurrent commits, so that
-they meet their deadline on a slow link. A pin tells garbage collection not to free the chunks early.
+Each upload reserves a share of the node's buffer memory. A window limits the inline bytes in concurrent commits, so
+that they meet their deadline on a slow link. A pin tells garbage collection not to free the chunks early.
 """
 
 from collections import defaultdict
@@ -45,7 +45,7 @@ class Uploader:
         self._publisher = publisher
         #: one for each quorum, so that writes which wait for every owner hold up no others
         self._windows = defaultdict[QuorumPolicy, InlineWindow](partial(InlineWindow, inline_commit_s))
-        self._seats = services.seats
+        self._upload_buffers = services.upload_buffers
         self._services = services
         self.inline_limit_bytes = services.inline_limit_bytes
 
@@ -62,23 +62,23 @@ class Uploader:
         if plan.encryption is not None:
             encryptor = BodyEncryptor(plan, plan.encryption, self._services.clock)
             plan = encryptor.stored_plan(plan)
-            source = encryptor.blocks(source, self._seats)
+            source = encryptor.blocks(source, self._upload_buffers)
         size_bytes = plan.body.size_bytes
         if size_bytes is not None and size_bytes <= self._services.inline_limit_bytes:
             return await self._upload_small(plan, size_bytes, source)
         await self._publisher.precheck(target, plaintext_bytes or 0)
-        with self._seats.open(plan.buffer_bytes(), plan.body.client) as seat:
+        with self._upload_buffers.open(plan.buffer_bytes(), plan.body.client) as reservation:
             context = None
             if target.condition is None:
                 context = self._committer.begin_context(target.name.key, target.policy)
-            chunker = Chunker(self._services, plan, seat)
+            chunker = Chunker(self._services, plan, reservation)
             pieces = ReadAhead(source, plan.body, self._services.spool)
             pin = self._services.pins.hold(chunker.upload_id)
             try:
                 async with chunker, pieces:
                     async for piece in pieces:
                         await chunker.feed(piece)
-                        del piece  # the seat no longer counts it, and the client may pause now
+                        del piece  # the reservation no longer counts it, and the client may pause now
                     draft = await chunker.finish()
             except BaseException:
                 chunker.abandon()
@@ -103,10 +103,10 @@ class Uploader:
         buffer = ChunkBuffer()
         left_bytes = size_bytes
         upload_id = self._services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
-        with self._seats.open(max(size_bytes, 1), plan.body.client) as seat:
+        with self._upload_buffers.open(max(size_bytes, 1), plan.body.client) as reservation:
             async for piece in source:
-                if not seat.try_grow(len(piece)):
-                    await seat.grow(len(piece))
+                if not reservation.try_grow(len(piece)):
+                    await reservation.grow(len(piece))
                 buffer.add(piece)
                 left_bytes -= len(piece)
                 if left_bytes < 0:
@@ -124,9 +124,9 @@ class Uploader:
             declared = plan.body._replace(size_bytes=len(body))
             return await self.upload(plan._replace(body=declared), _in_one_piece(body))
         upload_id = self._services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
-        with self._seats.open(max(len(body), 1), plan.body.client) as seat:
-            if not seat.try_grow(len(body)):
-                await seat.grow(len(body))
+        with self._upload_buffers.open(max(len(body), 1), plan.body.client) as reservation:
+            if not reservation.try_grow(len(body)):
+                await reservation.grow(len(body))
             return await self._commit_small(plan, upload_id, body)
 
     async def _commit_small(self, plan: UploadPlan, upload_id: bytes, body: bytes) -> Receipt:

@@ -159,8 +159,8 @@ class BacklogKeeper:
             log.warning("target.events_dropped", target=queue, events=dropped.events)
             work = f"keep the events for the target {queue}"
             error = "its backlog is full, and the oldest are lost"
-            cure = "repair or remove the target that `dynafs target list` shows as failing"
-            count_failure(work, error, LASTING._replace(quiet=UNPROVEN), cure)
+            advice = "repair or remove the target that `dynafs target list` shows as failing"
+            count_failure(work, error, LASTING._replace(quiet=UNPROVEN), advice)
 
     async def _drain(self, queue: str, paths: list[str]) -> None:
         """Deliver pages, until the target takes nothing of one."""

@@ -348,7 +348,7 @@ def check_limits(world: World) -> None:
         services = node.services
         limits = node.services.settings.limits
         for what, held, most in (
-            ("upload seat bytes", services.seats.held_bytes, limits.upload_seat_bytes),
+            ("upload seat bytes", services.upload_buffers.held_bytes, limits.upload_seat_bytes),
             ("upload send bytes", services.sending.held_bytes, limits.upload_send_bytes),
             ("download bytes", services.downloads.held_bytes, limits.download_bytes),
             ("repairs", services.repair_count, records.REPAIRS_MAX + chunks.REPAIRS_MAX),

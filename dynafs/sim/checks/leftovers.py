@@ -17,7 +17,7 @@ def leftovers(world: World, name: str) -> str:
         "tasks": sorted(name for name in tasks if not name.startswith(FOR_EVER)),
         "calls": node.peers.open_count,
         "unwritten records": node.store.records.unwritten_count,
-        "bytes of uploads": node.services.seats.held_bytes + node.services.sending.held_bytes,
+        "bytes of uploads": node.services.upload_buffers.held_bytes + node.services.sending.held_bytes,
         "bytes in the spool": node.store.spool.held_bytes,
         "bytes of downloads": node.services.downloads.held_bytes,
         "pins": len(node.services.files.pins.upload_ids()),

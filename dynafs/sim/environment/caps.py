@@ -47,7 +47,7 @@ SMALL_STRIPES = {"CODED_SIZE_BYTES_MIN": 512}
 NO_ORPHAN_GRACE = {"ORPHAN_GRACE_S": 0}
 #: No file counts as busy, even by a wrong clock, so that writes in one round meet each other.
 NEVER_BUSY = {"BUSY_FILE_MS": -(10**10)}
-#: Chunks have four slices, like those of a new bucket, and the seats have room for two earlier ones.
+#: Chunks have four slices, like those of a new bucket, and the upload buffers have room for two earlier ones.
 SLICED = {"SLICE_SIZE_BYTES": 256, "FRAMES_PER_SLICE": 1, "KEPT_PERCENT_MAX": 5}
 #: Files of three chunks have manifest pages. The final checkers read none, so a scenario must delete such files.
 SMALL_MANIFESTS = {f"dynafs.{name}.PAGE_CHUNKS": 2 for name in ("core.files", "objects.contents", "objects.multipart")}

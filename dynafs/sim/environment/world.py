@@ -32,7 +32,7 @@ from dynafs.errors import StoreError
 from dynafs.local.observe.supervision import is_expected_failure
 from dynafs.local.peers.announced_limits import AnnouncedLimits
 from dynafs.local.storage import LocalStore
-from dynafs.services import Ground, Services
+from dynafs.services import Dependencies, Services
 from dynafs.sim.environment.clock import EPOCH_MS, SimClock
 from dynafs.sim.environment.disk import SimDisk
 from dynafs.sim.environment.links import Links
@@ -155,7 +155,7 @@ class SimNode:
             self.name, register, self.peers.is_up, lambda: self.peers.wire_versions, self.peers.links
         )
         status = SelfStatus(self.clock.wall_ms())
-        ground = Ground(
+        dependencies = Dependencies(
             self.clock,
             self.store,
             self.peers,
@@ -171,7 +171,7 @@ class SimNode:
             waking=self.peers.waking,
             loss_file=SimLossFile(self.platter),
         )
-        self.services = Services(settings, ground)
+        self.services = Services(settings, dependencies)
         world.uploads.attach(self.services.cluster, self.services.assembly.publisher, self.store)
         self.peers.start(self.services.gate.handle)
         self.services.start()

@@ -149,7 +149,7 @@ async def review_asks_every_owner_after_a_fork(stage: Stage) -> None:
     expect(await stage.client.put(ABSENT, target, "old", SMALL), "a write fails with all nodes up")
     await asyncio.sleep(1.0)
     while step := await _replace_disks_in_absence(stage):
-        expect(f"bring back {ABSENT}" in step, f"the next step is no cure: {step}")
+        expect(f"bring back {ABSENT}" in step, f"the next step does not help: {step}")
         await returned(stage)
         await world.wait_connected()
     await asyncio.sleep(5.0)

@@ -228,7 +228,7 @@ async def test_node_outside_the_ring_stores_nothing_plain(make_cluster):
         await is_on.wait()
 
     slow = asyncio.create_task(put(cluster, "n4", "demo/slow", slowly()))
-    await until(lambda: cluster.nodes["n4"].services.seats.held_bytes)
+    await until(lambda: cluster.nodes["n4"].services.upload_buffers.held_bytes)
     await turn_encryption_on(cluster, for_all=True)
     assert await put(cluster, "n4") == 201
     is_on.set()

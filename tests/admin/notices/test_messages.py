@@ -39,7 +39,7 @@ async def cluster(make_cluster, hook):
 
 async def check(cluster, times):
     for _ in range(times):
-        await asyncio.gather(*(node.services.herald.check() for node in cluster.nodes.values()))
+        await asyncio.gather(*(node.services.notifier.check() for node in cluster.nodes.values()))
 
 
 async def stop(cluster, *names):
@@ -110,7 +110,7 @@ async def test_a_sender_with_a_new_disk_repeats_nothing_and_loses_nothing(cluste
     await cluster.launch("n1")
     await until(lambda: cluster.nodes["n2"].services.cluster.is_up("n1"))
     await check(cluster, 1)
-    told = cluster.nodes["n1"].services.herald.ledger.told("ops")
+    told = cluster.nodes["n1"].services.notifier.ledger.told("ops")
     assert (verdicts(hook), told.verdict, told.waiting) == (["warning"], "warning", None)
 
 

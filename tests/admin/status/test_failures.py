@@ -84,7 +84,7 @@ async def test_an_unknown_error_is_reported_until_requests_succeed_again(make_cl
         assert text in await run(cluster, "status", "n3", code=2)
         assert b"\ndynafs_failing_work 1.0" in (await request(cluster, "n2", "/metrics"))[1]
         for _ in range(DELAY_CHECKS + 2):
-            await asyncio.gather(*(node.services.herald.check() for node in cluster.nodes.values()))
+            await asyncio.gather(*(node.services.notifier.check() for node in cluster.nodes.values()))
         (message,) = hook.bodies
         assert text in message["text"]
 

@@ -15,7 +15,9 @@ REQUESTS = 60
 async def none_held(cluster) -> None:
     """Wait until no node has bytes reserved."""
     nodes = [node.services for node in cluster.nodes.values()]
-    await until_equal({0}, lambda: {one.held_bytes for n in nodes for one in (n.seats, n.sending, n.downloads)})
+    await until_equal(
+        {0}, lambda: {one.held_bytes for n in nodes for one in (n.upload_buffers, n.sending, n.downloads)}
+    )
 
 
 async def test_rejected_body_releases_its_bytes(cluster, session: ClientSession) -> None:

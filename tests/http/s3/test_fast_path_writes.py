@@ -254,9 +254,9 @@ async def test_delayed_write_gets_heartbeats(two_buckets, answered: list[str], m
     monkeypatch.setattr("dynafs.cluster.admission.budget.DELAY_S", 0)
     monkeypatch.setattr("dynafs.cluster.admission.budget.CHECK_INTERVAL_S", 0.01)
     monkeypatch.setattr("dynafs.http.heartbeat.SILENCE_S_MAX", 0.01)
-    seats = server.cluster.nodes["n1"].services.seats
+    buffers = server.cluster.nodes["n1"].services.upload_buffers
     reader, writer = await asyncio.open_connection("127.0.0.1", urlsplit(server.url).port)
-    with await seats.take(seats.size_bytes):
+    with await buffers.take(buffers.size_bytes):
         writer.write(head_of(put()) + BODY)
         assert [await next_response(reader, "PUT") for _ in range(2)] == [(100, b"")] * 2
     async with asyncio.timeout(WAIT_S_MAX):

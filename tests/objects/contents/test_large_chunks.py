@@ -29,7 +29,7 @@ UPLOAD, KEY = bytes(16), b"demo\0a"
 
 @pytest.fixture
 async def single(make_cluster):
-    """One node with seats for eight uploads, and without jobs that read chunks."""
+    """One node with buffers for eight uploads, and without jobs that read chunks."""
     cluster = make_cluster(count=1, n=1, r=1, w=1, limits={"upload_seat_bytes": 8 * MIB, "download_bytes": 4 * MIB})
     await cluster.start()
     for job in cluster.nodes["n1"].services.jobs.by_name.values():
@@ -129,10 +129,10 @@ async def paused(body, resume):
 
 async def test_as_many_uploads_as_the_seats_have_mib_are_received_at_once(single, store, session):
     """One of them breaks off. The others get the usual chunks."""
-    seats, resume = single.nodes["n1"].services.seats, asyncio.Event()
+    buffers, resume = single.nodes["n1"].services.upload_buffers, asyncio.Event()
     bodies = {single.file_url(f"demo/{number}"): os.urandom(4 * MIB + number * MIB // 2) for number in range(8)}
     uploads = [asyncio.create_task(put(session, url, paused(body, resume))) for url, body in bodies.items()]
-    await until(lambda: seats.held_bytes + store.spool.held_bytes >= 28 * MIB)
+    await until(lambda: buffers.held_bytes + store.spool.held_bytes >= 28 * MIB)
     uploads.pop().cancel()
     bodies.popitem()
     resume.set()
@@ -140,7 +140,7 @@ async def test_as_many_uploads_as_the_seats_have_mib_are_received_at_once(single
     for url, body in bodies.items():
         assert store.chunk_state(chunk_id_of(body[: 4 * MIB])) == "present"
         assert await get(session, url) == (200, body)
-    await until(lambda: seats.held_bytes == store.spool.held_bytes == 0)
+    await until(lambda: buffers.held_bytes == store.spool.held_bytes == 0)
 
 
 async def test_slice_that_is_damaged_in_the_spool_is_not_acknowledged(single, store, session, tmp_path, monkeypatch):
@@ -165,7 +165,7 @@ async def test_uploads_beyond_a_full_spool_use_free_memory_and_then_get_503(sing
         """Of unknown length, since a chunk that arrives in one piece needs no spool."""
         yield body[: MIB + 1]
 
-    with single.nodes["n1"].services.seats.try_take(5 * MIB):
+    with single.nodes["n1"].services.upload_buffers.try_take(5 * MIB):
         async with session.put(single.file_url("demo/b"), data=in_slices()) as response:
             assert response.status == 503
             assert "neither memory nor disk space" in await response.text()
@@ -212,12 +212,12 @@ async def test_node_at_its_hard_mark_receives_as_many_uploads_for_its_peers(make
     monkeypatch.setattr(PosixDisk, "room_bytes", lambda _: (100 << 30, 50 << 30))
     cluster, resume = make_cluster(count=3, storage=marks, limits={"upload_seat_bytes": 4 * MIB}), asyncio.Event()
     await cluster.start()
-    store, seats = cluster.nodes["n1"].store, cluster.nodes["n1"].services.seats
+    store, buffers = cluster.nodes["n1"].store, cluster.nodes["n1"].services.upload_buffers
     monkeypatch.setattr(StoreRows(store).disk, "room_bytes", lambda: (100 << 30, 4 << 30))
     await until(lambda: store.reached_mark() == "hard")
     bodies = {cluster.file_url(f"demo/{number}"): os.urandom(4 * MIB) for number in range(4)}
     uploads = [asyncio.create_task(put(session, url, paused(body, resume))) for url, body in bodies.items()]
-    await until(lambda: seats.held_bytes + store.spool.held_bytes >= 14 * MIB or any(one.done() for one in uploads))
+    await until(lambda: buffers.held_bytes + store.spool.held_bytes >= 14 * MIB or any(one.done() for one in uploads))
     resume.set()
     assert await asyncio.gather(*uploads) == [201] * 4
     for url, body in bodies.items():
@@ -235,4 +235,4 @@ async def test_chunks_do_not_depend_on_the_pieces_in_which_a_body_arrives(single
     write = Write(FileName("demo", "a"), creates_bucket=True)
     version = (await services.gateway.put(write, BodyInfo(len(body)), pieces())).receipt.version
     assert version.manifest.listed() == (chunk_id_of(body[: 4 * MIB]), chunk_id_of(body[4 * MIB :]))
-    assert services.seats.held_bytes == 0
+    assert services.upload_buffers.held_bytes == 0

@@ -35,18 +35,18 @@ async def upload_slowly(session, url, body, resume, *, has_size=True) -> int:
 async def test_crowd_of_slow_uploads_finishes_and_lets_another_pass(make_cluster, session, has_size):
     cluster = make_cluster(**SINGLE, limits={"upload_seat_bytes": 4 * MIB})
     await cluster.start()
-    seats = cluster.nodes["n1"].services.seats
+    buffers = cluster.nodes["n1"].services.upload_buffers
     spool = cluster.nodes["n1"].store.spool
     resume = asyncio.Event()
     bodies = {cluster.file_url(f"d/{number}"): os.urandom(2 * MIB + number * 250_000) for number in range(12)}
     crowd = asyncio.gather(*(upload_slowly(session, *one, resume, has_size=has_size) for one in bodies.items()))
-    await until(lambda: seats.held_bytes + spool.held_bytes >= 3 * MIB)
+    await until(lambda: buffers.held_bytes + spool.held_bytes >= 3 * MIB)
     status = await put(session, cluster.file_url("d/other"), bytes(2 * MIB))
     resume.set()
     assert [status, *await crowd] == [201] * 13
     for url, body in bodies.items():
         assert await get(session, url) == (200, body)
-    await until(lambda: seats.held_bytes == spool.held_bytes == 0)
+    await until(lambda: buffers.held_bytes == spool.held_bytes == 0)
 
 
 @pytest.mark.parametrize(("lag_s_max", "status"), [(600, 201), (0.01, 408)])

@@ -13,7 +13,7 @@ from dynafs.core.causality.stamp import hybrid_time
 from dynafs.core.files.history.rule import Rule
 from dynafs.core.files.history.times import AgreedTime
 from dynafs.errors import ClockSkewed
-from dynafs.services import ground
+from dynafs.services import dependencies
 from tests.sim.mutants.lock_plants import UNGUARDED_HEADS
 
 
@@ -107,7 +107,7 @@ CLOCK_PLANTS = {
     "future-promise-lost-with-disk": [(StampSource, "check_not_forgotten", _skip_check)],
     "future-promise-never-lifted": [(Decider, "_exceed_future_promise", _skip_check)],
     "floor-below-wrong-stamps": [(StampSource, "wrong_time_max", property(_no_wrong_time)), UNGUARDED_HEADS],
-    "doubted-date-is-last-run": [(ground, "last_shown_ms", _no_last_run)],
+    "doubted-date-is-last-run": [(dependencies, "last_shown_ms", _no_last_run)],
     "correction-unnoticed": [(ClockJumps, "_watch", _do_nothing)],
     "jump-believed": [(ClockJumps, "_new_jump", _find_no_jump)],
     "jump-forgotten-at-restart": [(clock_jumps, "_stored_jumps", _forget_jumps)],

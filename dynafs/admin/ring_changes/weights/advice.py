@@ -29,18 +29,18 @@ def weight_problems(survey: Survey) -> Iterator[Problem]:
         yield Problem("degraded" if is_full else "warning", text, action)
 
 
-def shrinking_cures(survey: Survey) -> dict[str, str]:
+def shrinking_advice(survey: Survey) -> dict[str, str]:
     """Return {node: what to do if it is full} for the nodes that a change of the ring is relieving."""
     before = survey.view.state.ring
     after = survey.view.state.newest
-    return dict(_freeing_cures(survey)) | {
+    return dict(_freeing_advice(survey)) | {
         node: f"{WAIT}: {node} gives up data when the ring has changed; `dynafs ring transfers` shows how far"
         for node, load in after.loads.items()
         if load < before.loads.get(node, 0) and not survey.reports[node].status.waits_for_room
     }
 
 
-def _freeing_cures(survey: Survey) -> Iterator[tuple[str, str]]:
+def _freeing_advice(survey: Survey) -> Iterator[tuple[str, str]]:
     for node, report in survey.reports.items():
         size_bytes = sum(report.freeing.values())
         space = report.status.disk.space

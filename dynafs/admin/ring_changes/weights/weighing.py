@@ -64,8 +64,8 @@ class Weigher:
         members = _staged_members(state)
         sizes = await self.sizes(members)
         if unknown := [one.node for one in members if one.node not in sizes and one.node not in state.newest.vacated]:
-            cure = "start what is down, or set single weights with `dynafs ring stage weight NODE WEIGHT`"
-            raise ChangeRefused(_BY_SIZE, f"the disk size of {name_list(unknown)} is unknown; {cure}")
+            advice = "start what is down, or set single weights with `dynafs ring stage weight NODE WEIGHT`"
+            raise ChangeRefused(_BY_SIZE, f"the disk size of {name_list(unknown)} is unknown; {advice}")
         if not (weights := weights_by_size(members, sizes)):
             raise ChangeRefused(_BY_SIZE, "the weights follow the sizes of the disks already, or are staged to")
         return [Change("weight", node, weight=weight) for node, weight in weights.items()]

@@ -69,7 +69,7 @@ def server(
     """
     with loading_modules():
         from dynafs.cli.minio.server.translator import Options, translate  # noqa: PLC0415
-        from dynafs.cli.nodes.errors import message_with_cure  # noqa: PLC0415
+        from dynafs.cli.nodes.errors import message_with_advice  # noqa: PLC0415
 
     root = context.find_root()
     before = context.parent.params if context.parent else {}
@@ -86,7 +86,7 @@ def server(
     except ConfigError as error:
         fail("dynafs cannot start in place of this MinIO:", EXIT_USAGE, error.problems)
     except (DynafsError, OSError) as error:
-        fail(message_with_cure(error), EXIT_USAGE)
+        fail(message_with_advice(error), EXIT_USAGE)
     if idle or before.get("idle"):
         found.ignore(
             "--quiet, --anonymous and --compat", "they have no equivalent; DYNAFS_LOG_LEVEL=warning makes the log quiet"

@@ -351,7 +351,7 @@ class Directories:
             if inventory.is_member(number):
                 managed = ManagedDirectory(data)
                 if managed.has_data:
-                    raise StoreRefused(f"{managed.path / KEPT_FILE} is missing; {managed.cure_for(KEPT_FILE)}")
+                    raise StoreRefused(f"{managed.path / KEPT_FILE} is missing; {managed.advice_for(KEPT_FILE)}")
                 command = init_command(Path(seat.volume.path))
                 raise StoreRefused(f"{data} of {seat.node} is gone; put it back, or start it empty with `{command}`")
             return None

@@ -27,7 +27,7 @@ def conflicts(roster: Roster, found: Mapping[Path, Finding]) -> dict[Path, str]:
             problems[path] = f"{path} holds node {name}, which is not part of machine {roster.machine}"
             if one.seat is None:
                 problems[path] += (
-                    f". If it has only lost {MACHINE_FILE}, {ManagedDirectory(path).cure_for(MACHINE_FILE)}"
+                    f". If it has only lost {MACHINE_FILE}, {ManagedDirectory(path).advice_for(MACHINE_FILE)}"
                 )
         elif one.seat.number != one.seat.volume.numbers[0]:
             problems[path] = f"{path} is a further node of {one.seat.volume.path}; name that directory instead"

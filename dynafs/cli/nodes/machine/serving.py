@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
-from dynafs.cli.nodes.errors import message_with_cure
+from dynafs.cli.nodes.errors import message_with_advice
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.login import greeting, login_command
 from dynafs.cli.nodes.machine.copies import survival_of
@@ -35,7 +35,7 @@ def run_machine(launch: Launch, paths: Sequence[Path], nodes_per_disk: int) -> N
     except ConfigError as error:
         fail("the machine cannot start:", EXIT_USAGE, error.problems)
     except (DynafsError, OSError) as error:
-        fail(message_with_cure(error), EXIT_USAGE)
+        fail(message_with_advice(error), EXIT_USAGE)
     ignore_stderr_failures()
     configure_logs(directories.settings.log.level, directories.settings.log.format, machine=directories.roster.machine)
     for warning in directories.warnings:

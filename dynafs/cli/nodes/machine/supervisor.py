@@ -157,13 +157,13 @@ class Supervisor:
         found = {one.node: one for one in running}
         for volume in (one for one in roster.volumes.values() if one.path):
             problems = [text for path, text in self._stock.problems.items() if path.is_relative_to(volume.path)]
-            problem, cure = _text_and_cure(problems[0] if problems else "")
+            problem, advice = _text_and_advice(problems[0] if problems else "")
             for name in map(roster.name_of, volume.numbers):
                 found[name] = msgspec.structs.replace(
                     found.get(name) or LocalNode(name, "", b"", volume.disk, is_blank=False),
                     path=sendable(volume.path),
                     problem=sendable(problem),
-                    cure=sendable(cure),
+                    cure=sendable(advice),
                 )
         return list(found.values())
 
@@ -194,8 +194,8 @@ class Supervisor:
         log.info("machine.stopped")
 
 
-def _text_and_cure(problem: str | Obstacle) -> tuple[str, str]:
-    """Return a problem, and its cure if the disk is not at fault."""
+def _text_and_advice(problem: str | Obstacle) -> tuple[str, str]:
+    """Return a problem, and its advice if the disk is not at fault."""
     if isinstance(problem, Obstacle) and not problem.is_disk_fault:
         return problem.text, problem.cure
     return str(problem), ""

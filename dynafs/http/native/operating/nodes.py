@@ -45,7 +45,7 @@ class NodeRoutes:
             is_ready=is_ready, is_refilling_fragments=is_refilling, is_healing=self._services.absences.is_on
         )
         metrics.failing_work.set(sum(not one.is_effect for one in self._services.failures.found()))
-        self._services.herald.update_metrics()
+        self._services.notifier.update_metrics()
         return web.Response(body=metrics.render(), headers={"Content-Type": "text/plain; version=0.0.4"})
 
     async def activity(self, _: PlainCall) -> web.StreamResponse:

@@ -25,7 +25,7 @@ class TargetRoutes:
         self._targets = services.targets
         self._control = services.target_control
         self._courier = services.courier
-        self._herald = services.herald
+        self._notifier = services.notifier
         self._node = services.cluster.me
 
     async def list_all(self, _: PlainCall) -> web.StreamResponse:
@@ -50,7 +50,7 @@ class TargetRoutes:
     async def test(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Send a test event from this node; to a target of the status, the current verdict."""
         if (target := await self._targets.show(call.target)).gets_status:
-            error = await self._herald.send_test(target)
+            error = await self._notifier.send_test(target)
         else:
             error = await self._courier.send_test(call.target, Actor(call.caller.key.id))
         return json_response(TargetTest(self._node, error))

@@ -69,7 +69,7 @@ class AclOperations:
 
     async def replace_of_bucket(self, call: S3Call) -> web.StreamResponse:
         """Make a bucket public or private."""
-        body = await call.body(self._services)[0].whole(self._services.seats)
+        body = await call.body(self._services)[0].whole(self._services.upload_buffers)
         _check_is_given(call.headers, body)
         if call.headers.get(HEADER) in _OTHERS:
             await check_may_be_public(self._services, call.bucket)
@@ -98,7 +98,7 @@ class AclOperations:
     async def replace(self, call: S3Call) -> web.StreamResponse:
         """Replace the ACL of a file, unless its bucket ignores that."""
         services = self._services
-        body = await call.body(services)[0].whole(services.seats)
+        body = await call.body(services)[0].whole(services.upload_buffers)
         _check_is_given(call.headers, body)
         if acl := await _file_acl(services, call.bucket, call.headers, body):
             call.request[DETAILS] = {"acl": acl, "version_id": call.version_id}

@@ -68,7 +68,7 @@ class PolicyOperations:
         bucket = call.bucket
         services = self._services
         await services.buckets.find(bucket)
-        policy = parse_policy(await call.body(services)[0].whole(services.seats), bucket, is_stored=True)
+        policy = parse_policy(await call.body(services)[0].whole(services.upload_buffers), bucket, is_stored=True)
         call.request[DETAILS] = {"policy": policy_etag(policy.text), "is_public": policy.is_public}
         try:
             await services.bucket_policies.replace(bucket, policy.text)

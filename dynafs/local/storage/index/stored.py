@@ -38,8 +38,8 @@ def decode_stored(what: str, decode: Callable[[Data], T], data: Data) -> T:
         # A damaged record is tracked by its key until it is repaired. Nothing reports the repair of any other row, so
         # its warning lasts until a restart.
         if what != "record":
-            cure = "check the disk and run `dynafs census`; a restart clears this warning"
-            count_failure("read a row of its index", f"the stored {what} is damaged", LASTING, cure)
+            advice = "check the disk and run `dynafs census`; a restart clears this warning"
+            count_failure("read a row of its index", f"the stored {what} is damaged", LASTING, advice)
         raise StoreCorrupt(f"the stored {what} is damaged: {error}", what=what) from error
 
 

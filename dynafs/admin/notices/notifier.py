@@ -32,7 +32,7 @@ ID_SIZE_BYTES = 8
 VERDICT_TIMEOUTS = 6
 
 
-class Herald:
+class Notifier:
     """Runs only while a target gets the status, or the metrics are scraped."""
 
     def __init__(

@@ -20,32 +20,32 @@ from dynafs.core.ring import Ring
 from dynafs.local.storage.directory import IDENTITY_FILE, NODE_FOLDER_PREFIX, Identity
 
 
-def removal_cure(path: Path) -> str:
+def removal_advice(path: Path) -> str:
     """Return the steps for a file that a node can do without."""
     return f"run `rm {shlex.quote(str(path))}`, and start the node again"
 
 
-def host_cure(path: Path) -> str:
+def host_advice(path: Path) -> str:
     """Return the steps for the record of the advertised host."""
-    return f"{removal_cure(path)}, with --advertise if you had chosen its address"
+    return f"{removal_advice(path)}, with --advertise if you had chosen its address"
 
 
-def join_cure(path: Path) -> str:
+def join_advice(path: Path) -> str:
     """Return the steps for the id of the join token."""
-    return f"{removal_cure(path)}, without the join token if it has joined already"
+    return f"{removal_advice(path)}, without the join token if it has joined already"
 
 
-def provisions_cure(path: Path) -> str:
+def provisions_advice(path: Path) -> str:
     """Return the steps for the record of first keys and buckets."""
-    return f"{removal_cure(path)}; it creates the first buckets if they are missing. Then check `dynafs key list`"
+    return f"{removal_advice(path)}; it creates the first buckets if they are missing. Then check `dynafs key list`"
 
 
-def token_cure(path: Path) -> str:
+def token_advice(path: Path) -> str:
     """Return the steps for a generated http.token."""
     return f"{_secret_steps(path)}; `dynafs credentials` then shows it, and access keys keep working"
 
 
-def secret_cure(path: Path) -> str:
+def secret_advice(path: Path) -> str:
     """Return the steps for a generated cluster secret."""
     return f"{_secret_steps(path)}; objects stay readable, but each access key then needs `dynafs key reissue`"
 
@@ -55,11 +55,11 @@ def _secret_steps(path: Path) -> str:
     return f"copy the file from another node. If none has it, make one for all nodes with {command}"
 
 
-def settings_cure(path: Path) -> str:
+def settings_advice(path: Path) -> str:
     """Return the steps for the remembered settings. Raises OSError."""
     data = path.parent.parent
     if not exists(data / IDENTITY_FILE):
-        return f"{removal_cure(path)} with the options of its first start"
+        return f"{removal_advice(path)} with the options of its first start"
     if (found := _identity_and_ring(data)) is None:
         options = "--set cluster.n=1 for a single node, else --set cluster.seeds=HOST:PORT of another one"
         return f"delete {path} if it exists, and always start with --set node.zone=ZONE (its host name) and {options}"
@@ -81,7 +81,7 @@ def _settings_of(identity: Identity, ring: Ring) -> Tables:
     return tables
 
 
-def seat_cure(path: Path) -> str:
+def seat_advice(path: Path) -> str:
     """Return the steps for a node's place on its machine. Raises OSError."""
     data = path.parent.parent
     copying = 'copy the file from another node of this machine, and change its "number" to'

@@ -1,4 +1,4 @@
-"""What a node's services stand on."""
+"""The dependencies of a node's services, and the lowest layer of those services."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -44,7 +44,7 @@ from dynafs.local.storage.remains import Remains
 from dynafs.objects.auditing.logs import AuditLogs
 
 
-class Ground(NamedTuple):
+class Dependencies(NamedTuple):
     """What the services need from their surroundings.
 
     gossip: None if the node does not gossip.
@@ -85,45 +85,45 @@ class _PeerService(Protocol):
     def register(self, dispatcher: Dispatcher, /) -> None: ...
 
 
-class GroundServices:
+class BasicServices:
     """What calls peers, guards local data and runs background jobs."""
 
-    def __init__(self, settings: Settings, ground: Ground) -> None:
+    def __init__(self, settings: Settings, dependencies: Dependencies) -> None:
         self.settings = settings
-        self._ground = ground
-        self.register = ground.register
-        self.status = ground.status
-        self.disk = ground.disk
+        self._dependencies = dependencies
+        self.register = dependencies.register
+        self.status = dependencies.status
+        self.disk = dependencies.disk
         name = settings.node.name
-        store = ground.store
-        clock = ground.clock
+        store = dependencies.store
+        clock = dependencies.clock
         self._store = store
         self.clock = clock
-        self.waking = ground.waking
+        self.waking = dependencies.waking
         self.dispatcher = Dispatcher()
-        self.audit_logs = AuditLogs(settings, store, clock, has_files=ground.directories is not None)
-        self.failures = ground.failures or Failures(clock, ground.limits.request_s)
+        self.audit_logs = AuditLogs(settings, store, clock, has_files=dependencies.directories is not None)
+        self.failures = dependencies.failures or Failures(clock, dependencies.limits.request_s)
         self.gate = DiskGate(
             name,
             store,
             self.disk,
-            ground.peers,
-            ground.membership,
+            dependencies.peers,
+            dependencies.membership,
             self.dispatcher.handle,
             lambda peer: self.rollbacks.wait_checked(peer),  # noqa: PLW0108  created below
-            ground.limits,
+            dependencies.limits,
             self.register,
         )
         calls = Calls(name, self.gate, self.gate.handle, settings.timeouts.request_s)
         self.consensus = RingConsensus(name, self.register, calls.call, clock)
-        self.cluster = Cluster(calls, self.register, self.consensus, ground.membership, ground.limits)
+        self.cluster = Cluster(calls, self.register, self.consensus, dependencies.membership, dependencies.limits)
         self.throttle = Throttle(clock.monotonic_s, LoopWait(clock.monotonic_s).percentile_s)
         budget = Budget(clock, settings.healing.routine_share, lambda: bool(store.reached_mark()))
         self.jobs = JobRegistry(clock, self.throttle, budget, Logbook(clock, store, former_entries(store)))
         self._compose_windows()
         self.fence = Fence(name, self.register, self.disk)
         self._compose_clocks()
-        loss_file = PosixLossFile(ground.remains) if ground.remains else ground.loss_file
+        loss_file = PosixLossFile(dependencies.remains) if dependencies.remains else dependencies.loss_file
         assert loss_file is not None, "a node could not record lost writes"
         self.lost_writes = LostWrites(self.cluster, store, self.disk, loss_file, clock, lambda: self.stamps.stored_max)
         self._rescue = RescueGuard(self.cluster, self.register, self.consensus, store, self.disk, self.lost_writes)
