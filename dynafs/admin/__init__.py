@@ -6,4 +6,13 @@ Rule: counts come from reading the data itself (`census`, `replicas`), and each 
 Before an order that affects a node is carried out, the remaining nodes are checked (`maintenance`).
 
 Tested with real nodes, and in the simulator against the contents of its disks.
+
+Imports: `background` and all that it may import, and thus every other group. `pyproject.toml` orders the packages.
+
+Terms, in addition to those of the groups below:
+
+- A *survey* asks all nodes for their reports about themselves.
+- The *verdict* of the cluster is the summary that `dynafs status` derives from a survey. The manual says health status.
+- A *census* counts the good copies and fragments of every file.
+- The *notifier* is the task that takes the verdict at intervals, for notifications and metrics.
 """

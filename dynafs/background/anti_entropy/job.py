@@ -1,7 +1,6 @@
 """Anti-entropy: two nodes compare their trees and exchange only what differs.
 
-Each node has two kinds of Merkle tree, one of its records and one of its chunks. A node "refills" while it copies its
-data back onto a new disk (`resync`).
+Each node has two kinds of Merkle tree, one of its records and one of its chunks.
 
 Problem: copies that a node missed while it was down, or lost with its disk, must be restored before a client reads
 them. Finding out that nothing is missing must be cheap, however much is stored.

@@ -6,9 +6,8 @@ this module repairs them, a batch at a time.
 Records go both ways: the node merges each differing record of its peers into its own, and then sends the result to the
 peers that lack it.
 
-Chunks are only pushed, by the first owner that has them. Each chunk has references, one for each upload that uses it. A
-reference is "live" if the version that its upload created still exists. A chunk without a live reference is not sent,
-because it is about to be garbage-collected.
+Chunks are only pushed, by the first owner that has them. A reference is "live" if the version that its upload created
+still exists. A chunk without a live reference is not sent, because it is about to be garbage-collected.
 """
 
 import asyncio

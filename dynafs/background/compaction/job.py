@@ -1,9 +1,9 @@
 """Compaction: frees the dead space in segments and in the index, and compresses chunks.
 
-A *segment* is an append-only file of chunks, and a *slice* is a key range of the index. Their *dead* bytes are those
-that the index no longer uses. A segment is *pinned*, and must stay, while it holds a corrupt chunk that awaits repair.
-The soft and hard *marks* are the disk's watermarks. A *thorough* run also goes after small gains; there is about one
-per interval. This module only chooses the work: `segment_rewriter` and `index_compaction` remove the data.
+A *slice* is a key range of the index. The *dead* bytes of a segment or slice are those that the index no longer uses. A
+segment is *pinned*, and must stay, while it holds a corrupt chunk that awaits repair. The soft and hard *marks* are the
+disk's watermarks. A *thorough* run also goes after small gains; there is about one per interval. This module only
+chooses the work: `segment_rewriter` and `index_compaction` remove the data.
 
 A run frees space, and then compresses. It rewrites the emptiest segments first, and chooses anew after each turn
 (`TURN_S`), so that a cheap gain never waits for days behind expensive ones. There are four reasons to rewrite:

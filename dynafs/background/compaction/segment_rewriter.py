@@ -1,4 +1,4 @@
-"""Rewrites one segment (an append-only file of chunks), to free its dead space or to compress it.
+"""Rewrites one segment, to free its dead space or to compress it.
 
 Rule: the segment is closed. Its live chunks are read, verified, appended to a segment for moved chunks, synced, read
 back and only then indexed, a batch at a time. The old file is removed once no durable index entry points to it. A

@@ -1,9 +1,7 @@
 """The `conversion` job: re-encodes one node's stored chunks after erasure coding (the *code*) was turned on or off.
 
-A chunk is stored in one of two *forms*: as whole copies on its owners, or as a *stripe* of fragments on its *holders*.
-A *piece* is one copy or fragment. The job takes the pieces in the wrong form segment by segment (`backlog`), converts
-several at a time (`piece`), and has compaction free their space. Once the code is off and no member has a fragment, it
-proposes a ring without holders.
+The job takes the pieces in the wrong form segment by segment (`backlog`), converts several at a time (`piece`), and has
+compaction free their space. Once the code is off and no member has a fragment, it proposes a ring without holders.
 
 The conversion of one piece is a `Move`. A `Window` runs moves concurrently, and limits how much is in flight.
 """

@@ -2,8 +2,8 @@
 
 The new form is fragments if the ring `is_coding`, and whole copies otherwise.
 
-A *place* is a node together with the id of the piece that it should store in the new form. A *reference* ties a piece
-to an upload. It is *live* until a delete releases it, and a piece is removed with its last reference.
+A *place* is a node together with the id of the piece that it should store in the new form. A reference is *live* until
+a delete releases it, and a piece is removed with its last reference.
 
 1. `_establish` sends the new form to the places that lack it, and has every place read its piece back.
 2. `_hand_over` has every place confirm each live reference, and only then drops the local references.

@@ -1,7 +1,7 @@
 """One node's pass over one bucket: finds what its lifecycle rules make due, and deletes it.
 
 The pass has three stages: current files, incomplete multipart uploads, and old versions. Each stage yields pages of
-items. The items that are due are deleted in *waves*: groups of deletes that share their round trips.
+items. The items that are due are deleted in waves.
 
 The rules and the time are read again before each wave, and each delete is judged again by them. A rule that deletes
 more than before takes effect only after a wait (`files.dated_rules`). The pass sees only the clauses that are in force,

@@ -1,7 +1,6 @@
 """Garbage collection: frees the chunks and tombstones of deleted objects.
 
-A *reference* is stored beside a chunk, and names an upload that uses it. Each node's *collector* (`job`) frees its own
-chunks in three steps:
+Each node's collector (`job`) frees its own chunks in three steps:
 
 1. A delete or overwrite *releases* the references, which puts them into a queue in the index, in the same batch.
 2. The collector checks twice, a `grace` period apart, that no version of the upload is left (`reference_checks`).

@@ -1,8 +1,7 @@
 """The backstop: only a recorded delete frees a chunk quickly, and missing records alone never empty a disk.
 
-A *reference* ties a chunk to an upload, and a delete *releases* it. This module handles the references that were never
-released, although the collector finds no version of their upload. Their chunks are *orphans*, unless another upload
-uses them. The collector calls it in this order:
+This module handles the references that were never released, although the collector finds no version of their upload.
+Their chunks are *orphans*, unless another upload uses them. The collector calls it in this order:
 
 1. `mark` stores what a scan of all manifests has found, and when, in the reference's entry in the collector's queue.
 2. `judge` counts the orphans, and asks all members whether there is a reason to keep them all. They are then *held*.

@@ -1,7 +1,7 @@
 """The grace period of garbage collection.
 
-A *reference* ties a chunk to an upload. It expires when two checks, a grace period apart, find no version of that
-upload. The wait lets transfers in flight end. A *clearance* replaces it: all members confirm that theirs have ended.
+A reference expires when two checks, a grace period apart, find no version of its upload. The wait lets transfers in
+flight end. A *clearance* replaces it: all members confirm that theirs have ended.
 
 Problem: a wall clock can jump, and a monotonic one starts anew with each process. By that alone, a node that is never
 on for a whole grace would free nothing.

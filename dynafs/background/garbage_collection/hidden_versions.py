@@ -1,9 +1,9 @@
 """Protects the chunks of versions that only an absent member may know of.
 
-Garbage collection does not ask a member that is *out*, which the cluster has stopped waiting for. In most buckets that
-is safe, since a write needs more owners than can be out. But a bucket may have a smaller write quorum, such as W = 1,
-or be *available*, so that nodes other than the owners count too. The only record of a version may then be on the absent
-member. Such a *hidden* version can return with that member, so the references to its chunks must stay.
+Garbage collection does not ask a member that is out. In most buckets that is safe, since a write needs more owners than
+can be out. But a bucket may have a smaller write quorum, such as W = 1, or be *available*, so that nodes other than the
+owners count too. The only record of a version may then be on the absent member. Such a *hidden* version can return with
+that member, so the references to its chunks must stay.
 """
 
 from collections.abc import Collection, Sequence

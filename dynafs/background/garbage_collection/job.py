@@ -1,7 +1,6 @@
 """Garbage collection: removes chunks that no version uses any more.
 
-A *reference* is stored beside a chunk, and names an upload that uses it. A delete or overwrite *releases* the
-reference, and to *confirm* it is to renew its time. A chunk is *misplaced* if the ring assigns it to other nodes.
+A chunk is *misplaced* if the ring assigns it to other nodes.
 
 A reference that `is_released` is of one of two kinds. If it `has_ended`, its upload is known to be over, as after a
 delete. Otherwise it was released on a mere suspicion that it is unused (`is_guess`). Confirming a reference undoes

@@ -1,7 +1,6 @@
 """The manifest scan: proves that chunks are unused, from the records of all nodes.
 
-A *manifest* is a version's list of chunk ids, and a `Use` is a part of that list. A *reference* is stored beside a
-chunk, and names an upload that uses it. The *candidates* are the chunks that this node's collector wants to remove.
+A `Use` is a part of a manifest. The *candidates* are the chunks that this node's collector wants to remove.
 
 Problem: a chunk without references may still be in use. For example, two files share a chunk, and a read repair copies
 it with the reference of only one file. Handoffs, interrupted transfers, rebuilt indexes, rolled-back disks and downtime
@@ -17,9 +16,9 @@ A version could escape the scan in four ways:
   owners, which therefore keep their copies.
 - Its record is handed to a node that was read already. Each member has a *handoff token*, which changes when it hands
   off a record or restarts. A changed token fails the scan.
-- It is replaced in a versioned bucket, and so moves from the file's main record (the *head*) to a record of its own
-  (a *row*), maybe on another node. The row is written first, and stays even if the version becomes current again. So
-  the scan reads the heads of all members before it reads any rows.
+- It is replaced in a versioned bucket, and so moves from the file's head to a row, maybe on another node. The row is
+  written first, and stays even if the version becomes current again. So the scan reads the heads of all members before
+  it reads any rows.
 - It is on a member that is marked out, and therefore not read. An acknowledged version is also on another member, or
   `hidden_versions` protects it. When the member returns, `return_review` withdraws versions whose chunks are gone.
 """

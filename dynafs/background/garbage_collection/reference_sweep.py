@@ -1,6 +1,6 @@
 """The sweep: reads all references of a node, and queues for collection those that no release has queued.
 
-A *reference* ties a chunk to an upload. Normally a delete *releases* it, which puts it into the collector's queue.
+Normally a delete releases a reference, which puts it into the collector's queue.
 
 It finds the references of abandoned uploads and lost releases, which have grown old; references to chunks that belong
 to other nodes; and releases without an entry in the queue, which an older version of dynafs leaves. So every start is a

@@ -1,7 +1,7 @@
 """The shared pass: a member reads its records once for all collectors that are scanning.
 
-A *collector* is a node's garbage collection. Before it removes chunks, it pages through every member's *uses*: the
-chunk ids that the versions in that member's records list. This module serves those requests.
+Before a collector removes chunks, it pages through every member's *uses*: the chunk ids that the versions in that
+member's records list. This module serves those requests.
 
 Problem: if each collector reads every member's records, a node's work grows with the size of the cluster.
 

@@ -1,8 +1,8 @@
 """Reads which chunks the records of this node list, in steps of at most one record or one manifest page.
 
-Garbage collection needs this to prove that a chunk is unused. A version lists its chunks in its *manifest*. That of a
-large file lists *pages* instead, which are chunks that hold further ids. A `Use` is one such list of ids, and a
-`Cursor` names the record and page after which a scan continues.
+Garbage collection needs this to prove that a chunk is unused. The manifest of a large file lists *pages*, which are
+chunks that hold further ids. A `Use` is the list of ids in a manifest or page, and a `Cursor` names the record and page
+after which a scan continues.
 """
 
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence

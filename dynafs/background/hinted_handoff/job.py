@@ -1,15 +1,14 @@
 """Hinted handoff: fallbacks store the writes that an owner missed, and deliver them when it is up again.
 
-A hint's "target" is the owner that it is for. A "stray" is a local copy that other nodes own. A "piece" is a chunk or
-an erasure-coded fragment. `peers` are always those that are up and whose ring this node has seen.
+In this module, `peers` are always those that are up and whose ring this node has seen.
 
 Problem: an owner that was down for a minute should not need a comparison with all its peers to catch up, and in the
 meantime there should be as many copies as the write asked for.
 
-Rule: for each owner that fails, the coordinator of a write sends it to a "fallback", a node that is no owner. The
-fallback stores the record or chunk and, in the same commit, a hint that names the owner. When the owner is up again,
-the fallback delivers its hints, many at a time. It removes a hint after the owner's ack, which means fsynced and
-verified, and it removes its own copy when no hint for that is left.
+Rule: for each owner that fails, the coordinator of a write sends it to a fallback. The fallback stores the record or
+chunk and, in the same commit, a hint that names the owner. When the owner is up again, the fallback delivers its hints,
+many at a time. It removes a hint after the owner's ack, which means fsynced and verified, and it removes its own copy
+when no hint for that is left.
 
 There are some special cases:
 - An old hint expires, but only when a majority of the owners have good copies. The record walk then repairs the target,
@@ -20,8 +19,8 @@ There are some special cases:
 - A node that was removed from the ring may hold the last copy of a file. So `RescueGuard` is called before each
   removal, and if necessary "sets the store aside": it keeps a copy that an operator can export.
 
-A hint for a chunk is about one "reference", which names an upload that uses the chunk. For records, the store's
-`read_record` returns the durable bytes and `latest_record` the newest, so the two differ while a write is pending.
+A hint for a chunk is about one reference. For records, the store's `read_record` returns the durable bytes and
+`latest_record` the newest, so the two differ while a write is pending.
 
 Tested in the simulator: after every run no hint is left, and no copy is on a node that does not own it.
 """

@@ -1,8 +1,7 @@
 """Promises from before a ring change, which must not lead to a write after it.
 
-Conditional writes use Paxos. An owner's "promise" is the stamp below which it refuses writes of a file. It is open
-while no version has reached that stamp. To "decide" a file is to run a Paxos round that keeps its current value, after
-which no older proposal can take effect.
+Conditional writes use Paxos. An owner's promise is open while no version has reached its stamp. To "decide" a file is
+to run a Paxos round that keeps its current value, after which no older proposal can take effect.
 
 Problem: promises stay with the old owners when a partition moves. For example, conditional write A gets their promises,
 but reaches only one node, which then goes down. Version B, which the old owners have promised to refuse, is copied to

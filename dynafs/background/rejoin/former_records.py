@@ -1,7 +1,6 @@
 """Records from a node outside the ring: a former member must bring nothing deleted back.
 
-A tombstone is the version that marks a file as deleted. It is "reaped" (removed) after a grace period, and from then on
-nothing shows that an older version was deleted. A record's "context" lists the writes that it has seen.
+Once a tombstone is reaped, nothing shows that an older version was deleted.
 
 Problem: tombstones and the deletion of a bucket wait for members only. A node that was removed can return at any time
 with records that no tombstone covers any more. But it may also have the only copy of a write.

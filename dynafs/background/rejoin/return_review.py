@@ -15,7 +15,7 @@ There are three special cases:
 - An owner that has lost its disk since the version was written can confirm nothing, so this may be the last copy.
   `_withdraw` then needs a stronger objection, and first "sets the store aside": it keeps a copy for an export.
 - If most owners have lost their disks, they may have written a new history for a versioned file: a "fork". This node's
-  "head", the record of the file's current version, is then saved as a "row", the record of an older version.
+  head is then saved as a row.
 - Buckets that acknowledge writes at few nodes (`QuorumPolicy.may_hide_writes`) are not deleted or switched to
   versioning meanwhile, and lose only the chunks of replaced versions. Nothing written to them is withdrawn: a chunk
   that seems gone may be on a fallback node.

@@ -1,7 +1,6 @@
 """The job `return`: brings a member back into service after the cluster has marked it out.
 
-A member is "out" when the others have stopped waiting for it, and "away" from then until its return is complete. When
-it learns this, it takes four steps:
+When a member learns that it is out, it takes four steps:
 1. It marks itself as returning in the ring state.
 2. It reviews its records (`return_review`).
 3. It waits until no copy that it sent earlier can still arrive.

@@ -1,6 +1,6 @@
 """Which members hold records of this node's partitions although the ring sends them none?
 
-Such records are called "strays". The first owner of a partition needs the answer before it removes tombstones.
+The first owner of a partition must know of such strays before it removes tombstones.
 
 Problem: a tombstone may go only if no node but the owners has a record of its file. An earlier ring may have left one
 on any member, but asking all of them about each tombstone makes every node look up every delete in the cluster.

@@ -1,7 +1,6 @@
-"""Zombies: files on a rolled-back disk that were deleted since, and whose tombstones have been reaped.
+"""Finds and removes the zombies on a rolled-back disk.
 
-A disk is "rolled back" if it was restored from a snapshot. A tombstone is "reaped" when it is removed after its grace
-period. The "sweep" removes the zombies before the node answers reads again.
+This "sweep" runs before the node answers reads again.
 
 Problem: repair would spread a zombie again. But a file that the other owners lack may also be the last copy of a
 confirmed write, so the disk cannot simply be emptied.

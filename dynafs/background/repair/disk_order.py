@@ -1,7 +1,6 @@
 """The chunks of a node in the order of its disk.
 
-Chunks are stored in large files, the segments. A caller first runs `collect` to its end, and then calls `take` until it
-returns nothing.
+A caller first runs `collect` to its end, and then calls `take` until it returns nothing.
 
 Problem: the index lists chunks by their hashes, so reading them in that order costs a hard disk a seek for each.
 

@@ -1,8 +1,6 @@
 """Copies single chunks and records between nodes, for all repair jobs.
 
-A chunk always travels with "references". Each one names an upload that uses the chunk, and protects it from garbage
-collection. A reference is "released" when its upload no longer seems to need the chunk. A "piece" is a whole chunk or
-an erasure-coded fragment of one.
+A chunk always travels with references, which protect it from garbage collection.
 """
 
 import asyncio

@@ -1,8 +1,5 @@
 """Upload lookup: which nodes still hold a version from an upload. Only those versions keep its chunks in use.
 
-A file's "head" is the record of its current version. In a versioned bucket, each older version has a record of its own,
-a "row". A chunk's "reference" names the file and the upload that use the chunk.
-
 A reference names the file, so the nodes of its head are asked first. The row of a noncurrent version can be on any
 member; it is written before the version leaves the head, so a lookup in this order cannot miss it.
 """

@@ -1,4 +1,4 @@
-"""Has another node verify a "piece", a chunk or an erasure-coded fragment, before this node removes its own copy.
+"""Has another node verify a piece before this node removes its own copy.
 
 Problem: an index lists a piece until somebody reads it and finds it damaged. A fragment may even be wrong in spite of
 its checksum, which its holder cannot tell.

@@ -1,8 +1,8 @@
 """The fetch queue: the chunks or fragments that a pull lacks, in the order of their sources' disks.
 
-A "piece" is a chunk or an erasure-coded fragment, and a "source" is a peer that has it. A "run" is a batch of pieces
-that follow each other on a source's disk. A "pull" (`tree_pull` or `fill`) lists its sources' pieces to find those
-that are missing here. It calls `split` and `add` for each batch that it finds, and `drain` at the end.
+A "source" is a peer that has a piece. A "run" is a batch of pieces that follow each other on a source's disk. A "pull"
+(`tree_pull` or `fill`) lists its sources' pieces to find those that are missing here. It calls `split` and `add` for
+each batch that it finds, and `drain` at the end.
 
 Problem: a pull finds pieces in the order of their hashes, in which each costs a hard disk a seek.
 

@@ -1,8 +1,6 @@
 """Restores the erasure-coded fragments that a node should have but lacks, after a disk loss or in a ring change.
 
-An erasure-coded chunk is stored as a "stripe" of fragments, any four (DATA_SLOTS) of which can rebuild it. Each
-fragment has a numbered "slot", and the ring assigns each slot to a node, its "holder". A "gap" is a stripe of which
-this node lacks fragments.
+Any four (DATA_SLOTS) fragments can rebuild a chunk. A "gap" is a stripe of which this node lacks fragments.
 
 A fill has three steps:
 1. It lists the fragments at all holders, a range of ids at a time, to find the gaps.

@@ -1,7 +1,6 @@
 """The job `fragments`: a node rebuilds the fragments that its disk has lost.
 
-An erasure-coded chunk is a "stripe" of fragments. Each fragment has a slot, which the ring assigns to a node, its
-"holder". A "fill" is one pass that finds and restores the fragments missing from this node's slots.
+A "fill" is one pass that finds and restores the fragments missing from this node's slots.
 
 Problem: an acknowledged stripe is complete, so fragments go missing only by damage. But no other node has the same
 ones, so no comparison of hash trees shows it.

@@ -14,7 +14,7 @@ Each new data directory has an id, its "generation", and peers store the first g
   disk has timed out, by the longest timeout that it has heard of. `BulkRefill` fetches most records meanwhile, so the
   node then pulls only the Merkle tree leaves that still differ.
 - `is_rolled_back`: the disk was restored from a snapshot, and also counts as lost. It keeps its records, which may be
-  the last copies. But before the pull, a "sweep" removes the "zombies", the files that were deleted since.
+  the last copies. But before the pull, a "sweep" removes the zombies.
 - `is_unchecked_copy`: the directory is a copy, and the node waits until its peers have told whether it is outdated.
 
 After a loss, the refill ends when the node has pulled from all "witnesses". Those are all other members, except any

@@ -1,8 +1,7 @@
 """Checks the chunks of many small files in a few requests, so that `record_walk` need not check each file by itself.
 
-A chunk's "reference" names an upload that uses it. Confirming a reference renews it, which protects the chunk from
-garbage collection, and the reply tells whether the node has the chunk. A chunk may be stored as whole copies, or as a
-"stripe" of erasure-coded fragments.
+Confirming a reference protects the chunk from garbage collection, and the reply tells whether the node has the chunk. A
+chunk may be stored as whole copies or as a stripe.
 """
 
 from collections.abc import Mapping, Sequence

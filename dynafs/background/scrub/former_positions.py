@@ -1,7 +1,7 @@
 """Reads the saved progress of the record walk and the scrub in the format of older releases.
 
-Jobs now save their positions in a shared logbook (`jobs.logbook`). Older releases used separate "facts", the store's
-small named values. Converting these lets both jobs resume after an upgrade.
+Jobs now save their positions in a shared logbook (`jobs.logbook`). Older releases used separate facts. Converting these
+lets both jobs resume after an upgrade.
 """
 
 from typing import TypeVar

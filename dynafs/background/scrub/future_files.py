@@ -2,8 +2,8 @@
 
 The record walk calls `begin`, then `count` for each page of records while `is_suspected`, and then `finish`.
 
-The suspicion comes from "stamps", the hybrid logical clock times that order versions. If this node has issued or stored
-a stamp far ahead of its wall clock, then some clock is or was wrong.
+The suspicion comes from stamps. If this node has issued or stored a stamp far ahead of its wall clock, then some clock
+is or was wrong.
 """
 
 from collections.abc import Iterable

@@ -1,7 +1,6 @@
 """Repairs of version histories: notes that a crash left unfinished, and heads that disagree with their rows.
 
-A versioned file has a "head", the record of its current version, and a "row", a separate record, for each older
-version. The head counts its rows. A "note" in the head describes a change to a row that has yet to be applied.
+The head of a versioned file counts its rows.
 
 Problem: a file's head and rows lie in different partitions, so losing a quorum can take one and leave the other. Rows
 that their head does not count are invisible, and can be neither read nor removed.

@@ -5,10 +5,10 @@ collection, whether a tombstone may be removed, or whether a record is stored on
 
 Rule: a node reads its records in key order, a page at a time, so that they share round trips and syncs. It "visits"
 those that need one of the following, and only verifies the checksums of the rest:
-1. A "stray", a record that other nodes own, is handed over to them.
+1. A stray is handed over to its owners.
 2. An old tombstone is proposed for removal.
-3. A "note", an unfinished change to a file's version history, is finished.
-4. A file's "references" are confirmed: the owners of its chunks are told that it still uses them, which protects the
+3. A note is applied to its row.
+4. A file's references are confirmed: the owners of its chunks are told that it still uses them, which protects the
    chunks from garbage collection. An owner that lacks a chunk or an erasure-coded fragment is sent a verified one.
 Only the first owner of a record that is up does steps 2 to 4.
 

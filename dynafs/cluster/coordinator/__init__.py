@@ -1,10 +1,7 @@
 """How is one client request carried out at a quorum?
 
 Problem: every object must behave as a linearizable register, and every chunk must stay readable, while any minority of
-its owners (the N nodes of its preference list) is down, slow or faulty. There is no leader.
-
-An object's record holds its versions and its context, a version vector. Versions are ordered by their stamps, each a
-hybrid time and the name of the node that made it.
+its owners is down, slow or faulty. There is no leader.
 
 Rule (strong mode): the node that receives a client's request coordinates it. A PUT cuts the body into chunks, stores
 each at W of its owners, and then commits the record: read the context from R owners, stamp the version above it, store

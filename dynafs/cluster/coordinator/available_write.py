@@ -1,9 +1,8 @@
 """The commit of a write in an available bucket: any W live nodes store it (a sloppy quorum).
 
-`commit` passes a draft, a version without a stamp. A stamp is a hybrid time plus an actor, the name under which this
-node appears in the object's context (its version vector). Of concurrent versions the greatest stamp wins, unless the
-draft `keeps_both`: then the versions that the client has not read stay as siblings.
-An object's modification date normally comes from its stamp. If that lies in the future, `dated` sets the present.
+`commit` passes a draft. Of concurrent versions the greatest stamp wins, unless the draft `keeps_both`: then the
+versions that the client has not read stay as siblings. An object's modification date normally comes from its stamp. If
+that lies in the future, `dated` sets the present.
 """
 
 from collections.abc import Awaitable

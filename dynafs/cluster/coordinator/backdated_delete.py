@@ -1,7 +1,6 @@
 """Deletes of one known version of an object, in a bucket with sloppy quorums where the last writer wins.
 
-A move uses this to delete only the version that it has copied (`contents.moves`). Versions are ordered by their stamps:
-a hybrid time plus an actor, which normally names the writing node.
+A move uses this to delete only the version that it has copied (`contents.moves`).
 
 Problem: such a bucket has no conditional writes, and a tombstone with a new stamp also wins over the writes that its
 node has not seen.

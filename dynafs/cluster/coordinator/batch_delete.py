@@ -1,9 +1,5 @@
 """Deletes of many objects in shared messages, which a bulk delete tries before it deletes them one by one.
 
-An object's owners are the N nodes of its preference list, and fallbacks take hints for owners that fail. Its record is
-what a node stores under its key: versions and their causal context. A stamp is a version's hybrid timestamp.
-The gate (`commit_gate`) gives a write its bucket's versioning state, and makes a change of that state wait for it.
-
 Problem: a delete is a read and a write at a quorum. For a thousand objects, the calls, timers and tasks around these
 cost more than the records themselves.
 

@@ -1,8 +1,8 @@
 """The commit of a blind (unconditional) write in a strong, unversioned bucket, in one round of requests or in two.
 
-`commit` passes a draft, a version without a stamp (hybrid time plus node name). This module stamps it, puts it in a
-record with the object's context (its version vector), and sends that to the owners, the N nodes of the preference list.
-An object's modification date normally comes from its stamp. If that lies in the future, `dated` sets the present.
+`commit` passes a draft. This module stamps it, puts it in a record with the object's context, and sends that to the
+owners. An object's modification date normally comes from its stamp. If that lies in the future, `dated` sets the
+present.
 
 Problem: a write must get a stamp above every version that was complete when it began. The version's coordinator can ask
 R owners first, which costs a round of requests, nearly always only to learn that its own copy was the newest.

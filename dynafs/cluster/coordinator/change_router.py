@@ -1,9 +1,8 @@
 """Chooses the node that decides a change of a versioned object: a version is added, amended or purged (removed).
 
-To decide a change is to run Paxos among the object's owners, the N nodes of its preference list (`history.writer`).
-The node that got the request normally does so. But competing proposers abort each other's rounds, so the changes of a
-busy object queue at its preferred owner: the first that is up and not about to stop.
-The gate (`commit_gate`) gives a write its bucket's versioning state, and makes a change of that state wait for it.
+To decide a change is to run Paxos among the object's owners (`history.writer`). The node that got the request normally
+does so. But competing proposers abort each other's rounds, so the changes of a busy object queue at its preferred
+owner: the first that is up and not about to stop.
 """
 
 from collections.abc import Callable

@@ -1,7 +1,6 @@
 """Finds a chunk for a GET or a background job, whether it is replicated or erasure-coded.
 
-A chunk is stored in one of two forms: as whole replicas on its owners, or as a stripe, a set of erasure-coded fragments
-on nodes called holders. A piece is one replica or fragment. A background job converts chunks between the forms.
+A background job converts chunks between their two forms, copies and stripes.
 
 Rule: try the likelier form, then the other, then the first again, because a conversion may have ended in between.
 Before failing, fetch the newest ring from the nodes that had nothing, and repeat the search if the ring has changed.

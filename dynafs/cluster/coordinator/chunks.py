@@ -1,7 +1,7 @@
 """Stores the chunks of a PUT on other nodes, and reads those of a GET with read repair.
 
-A chunk is stored either as whole replicas on at least W owners, or as a stripe: a set of erasure-coded fragments. A
-piece is one replica or fragment, and a place is a node together with the id of the piece that belongs there.
+A chunk is stored either as whole replicas on at least W owners, or as a stripe. A place is a node together with the id
+of the piece that belongs there.
 
 Each piece is stored with a reference, which protects it from garbage collection. The reference names the object's
 record (`key`) and the write that uses the chunk (`upload_id`, which every write has, multipart or not).

@@ -1,8 +1,7 @@
 """The commit, the last step of a PUT or DELETE: store a new version at a quorum, which makes the write visible.
 
-The caller has stored the chunks and passes a draft, a version without a stamp (hybrid time plus node name). Its stamp
-must exceed the object's context, the version vector at its owners, which are the N nodes of its preference list.
-This module chooses the protocol:
+The caller has stored the chunks and passes a draft. Its stamp must exceed the object's context at its owners. This
+module chooses the protocol:
 
 - `blind_write` (unconditional) or `conditional_write` in a strong, that is linearizable, bucket;
 - `available_write` in an available bucket, which has a sloppy quorum;
@@ -10,9 +9,9 @@ This module chooses the protocol:
 
 A node without a replica runs the protocol through `non_owner`, or sends the write to an owner (`forwarding`).
 
-The gate (`commit_gate`) gives a write its bucket's versioning state, and makes a change of that state wait for it.
-The state is cached, so it is read again if an object has history although its bucket seems unversioned. The flag
-`view.state.has_history` is about the whole cluster: while it is false, no bucket has ever been versioned.
+The gate (`commit_gate`) supplies the bucket's versioning state. That is cached, so it is read again if an object has
+history although its bucket seems unversioned. The flag `view.state.has_history` is about the whole cluster: while it is
+false, no bucket has ever been versioned.
 """
 
 import asyncio

@@ -1,7 +1,6 @@
 """The receiving side of `forwarding`: this node coordinates the commits that others send to it, each at most once.
 
-A commit is the last step of a write, which stores the new version at a quorum. An entry node (the one that got the
-client's request) that cannot do so itself sends it to an owner, one of the N nodes of the object's preference list.
+An entry node that cannot commit a write itself sends it to an owner.
 """
 
 import asyncio

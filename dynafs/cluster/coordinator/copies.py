@@ -1,7 +1,4 @@
-"""Sends a record or chunk to a node: the step that quorum writes, repairs and hinted handoff share.
-
-A piece is a whole replica of a chunk or one of its erasure-coded fragments.
-"""
+"""Sends a record or chunk to a node: the step that quorum writes, repairs and hinted handoff share."""
 
 import asyncio
 from collections.abc import Sequence

@@ -1,9 +1,9 @@
 """Decisions: the Paxos proposer that replaces an object's current version only if it is the expected one.
 
 Problem: between a read and a write, another client can write. Conditional and versioned writes must be safe from that,
-and from owners (the object's N nodes) that fail half-way. Blind (unconditional) writes must stay as fast as they are.
+and from owners that fail half-way. Blind writes must stay as fast as they are.
 
-Rule: each attempt takes a new stamp, the hybrid timestamp that serves as the ballot.
+Rule: each attempt takes a new stamp, which serves as the ballot.
 1. Prepare: max(R, W) owners promise to store nothing below the stamp, and return their records.
 2. The caller's `Goal` looks at the newest version, and returns the one to write, if any.
 3. Accept: W owners store that at the promised stamp. If the old version stays, W owners must have it before the client

@@ -1,7 +1,6 @@
 """Forwarding: a node that cannot coordinate a write itself sends it to one owner, which commits it.
 
-An owner is one of the N nodes of the object's preference list. To commit is to give a new version its stamp (hybrid
-time plus node name) and store it at a quorum. `commit` and `change_router` call this module; `commit_service` answers.
+`commit` and `change_router` call this module; `commit_service` answers.
 
 The next owner gets the write only if the previous one has certainly not begun it. Otherwise it could take effect twice.
 """

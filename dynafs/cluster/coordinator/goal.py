@@ -1,8 +1,7 @@
 """The input, intermediate state and result of a decision: one run of Paxos for an object (`decision`).
 
-The ballot is a stamp, the hybrid timestamp that the new version gets. A version is "offered" once an accept for it is
-sent to the owners, the object's N nodes. Its lineage lists the stamps of its predecessors, back to the last blind
-(unconditional) write.
+The ballot is the stamp that the new version gets. A version is "offered" once an accept for it is sent to the owners.
+Its lineage lists the stamps of its predecessors, back to the last blind write.
 """
 
 from collections.abc import Callable, Mapping

@@ -1,7 +1,7 @@
 """Reduced quorums for work that needs fewer of an object's N owners than a client's write does.
 
 A read needs the version that it returns on just a majority, even if W is larger. Upkeep, which stores an existing
-version again under a new stamp (hybrid timestamp), does without dead owners that are being removed.
+version again under a new stamp, does without dead owners that are being removed.
 
 Before wire version 10, a read asks only R owners, and a ring change copies from only N - W + 1. Either could miss a
 version that just a majority has. So while a member may run such a release, a read makes sure that W owners have it.

@@ -1,14 +1,13 @@
 """Writes that a node coordinates although it has no replica of the object.
 
-`commit` sends a write here if this node is not an owner, one of the N nodes of the object's preference list.
-The gate (`commit_gate`) gives a write its bucket's versioning state, and makes a change of that state wait for it.
+`commit` sends a write here if this node is not an owner.
 
 Problem: a write that is forwarded to an owner depends on that one node. If it freezes, the write may have begun there,
 and so it cannot be repeated elsewhere.
 
 Rule: the node that receives a write asks the owners itself, and goes on when a quorum has answered. It first reads a
-summary from R owners, which takes the place of a replica of its own. The summary has the object's context (version
-vector), which the new stamp (hybrid time plus node name) must exceed. Then the node writes as an owner would.
+summary from R owners, which takes the place of a replica of its own. The summary has the object's context, which the
+new stamp must exceed. Then the node writes as an owner would.
 
 A write returns None if it has written nothing and should be sent to an owner (`forwarding`).
 

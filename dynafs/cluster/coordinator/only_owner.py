@@ -1,4 +1,4 @@
-"""The shortcut for quorum reads and writes of records (an object's versions and context) in a single-node cluster.
+"""The shortcut for quorum reads and writes of records in a single-node cluster.
 
 Problem: its quorums are the node itself, and choosing owners, counting replies and hedging cost more than the reply.
 

@@ -1,4 +1,4 @@
-"""Chooses the owner (one of the N nodes of the preference list) that `forwarding` asks to commit a write.
+"""Chooses the owner that `forwarding` asks to commit a write.
 
 Problem: a commit that an owner may have received cannot be sent to another one, and a node that has frozen still counts
 as up for some seconds. One whose disk hangs counts as up all the time.

@@ -1,8 +1,7 @@
 """Background repair of records that an unused Paxos promise keeps from reaching one of their owners.
 
-Problem: a conditional write that is given up, or whose condition fails, leaves promises behind. An owner (one of the
-object's N nodes) that lacks the newest version must then refuse a copy of it, since its stamp (hybrid timestamp) is
-below the promise.
+Problem: a conditional write that is given up, or whose condition fails, leaves promises behind. An owner that lacks the
+newest version must then refuse a copy of it, since its stamp is below the promise.
 
 Rule: after a while, the owner that refused the copy runs Paxos for the object itself, which stores the newest version
 again under a stamp above all promises. This "frees" the record.

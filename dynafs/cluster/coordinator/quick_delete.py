@@ -1,8 +1,6 @@
 """Deletes in one round trip, which a coordinator tries before the usual read followed by a write.
 
-An object's owners are its N nodes, a stamp is a version's hybrid timestamp, and a blind write is an unconditional one.
 An "offer" asks another owner to store the tombstone only if it has the same version as the coordinator.
-The gate (`commit_gate`) gives a write its bucket's versioning state, and makes a change of that state wait for it.
 
 Problem: a delete reads first, because without an object it must write nothing and say so. Its tombstone cannot simply
 be sent in one round like a blind write: the coordinator may have missed an earlier delete.

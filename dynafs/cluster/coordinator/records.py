@@ -1,11 +1,8 @@
 """Quorum reads of records, with read repair: the first step of a GET, and of a write that needs a causal context.
 
-A record is what a node stores under an object's key: its versions and their causal context. A read first tries a single
-round (`fast_read`), and otherwise collects replies in a tally (`quorum_read`) and merges them. With strict quorums, a
-write quorum must store the result before it is returned, so that no later read finds an older one. A policy that
-`is_available` uses a sloppy quorum, and repairs only in the background.
-
-A wave is a group of bulk deletes that share their requests to the owners. A stamp is the timestamp of a version.
+A read first tries a single round (`fast_read`), and otherwise collects replies in a tally (`quorum_read`) and merges
+them. With strict quorums, a write quorum must store the result before it is returned, so that no later read finds an
+older one. A policy that `is_available` uses a sloppy quorum, and repairs only in the background.
 """
 
 from collections.abc import Sequence

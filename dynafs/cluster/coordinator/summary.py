@@ -1,7 +1,6 @@
 """Summaries: what a node without a replica must know of an object before it can coordinate a write.
 
-`non_owner` reads one from the owners (the N nodes of the preference list) as the first round of a write. Stamps, each a
-hybrid time plus a node name, order the versions and also serve as Paxos ballots.
+`non_owner` reads one from the owners as the first round of a write. Stamps also serve as Paxos ballots.
 """
 
 from collections.abc import Iterable

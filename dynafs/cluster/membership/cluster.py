@@ -1,8 +1,6 @@
 """One node's view of its cluster: which nodes own a key, which are up, in what order to try them, and how to call them.
 
-The *ring* lists the members and assigns each key to its *owners*. *Fallbacks* stand in for owners that are down. A
-member is *out* if the cluster has decided to go on without it, and *away* while it is out or still returning. The *wire
-version* is the version of the protocol between nodes, which differs during a rolling upgrade.
+The *wire version* is the version of the protocol between nodes, which differs during a rolling upgrade.
 """
 
 import asyncio

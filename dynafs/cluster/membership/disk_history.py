@@ -4,10 +4,9 @@ A *generation* is the random id of a data directory. Each node stores the first 
 So if a peer has another generation of this node on record, this node has lost a disk. A disk is in one of these states:
 
 - *Blank*: it started empty, and the node does not know yet whether it replaces another disk.
-- *Lost*, and being refilled: it replaces another disk. The *refill* copies (pulls) the node's records from its peers.
+- *Lost*, and being refilled: it replaces another disk.
 - *Rolled back*: it was restored from a snapshot (`rollback_watch`). It counts as lost, and gets a new generation. It
-  may also hold *zombies*: objects that were deleted after the snapshot, and whose tombstones the peers have already
-  removed (reaped). A *sweep* sets those aside.
+  may also hold zombies. A *sweep* sets those aside.
 - *Complete*: the refill has ended, or none was needed. `is_lost` stays set after a refill.
 
 The properties of `DiskHistory` in each state:
@@ -28,8 +27,7 @@ copy, and `failure` is why it accepts no more writes.
 A node also stores the latest generation in which it has seen each peer refilled. After a rollback, comparing these with
 the peers' current generations shows, without any clock, which peers have lost a disk since the snapshot.
 
-The history is kept in *facts*, named values in the node's store. A *hybrid time* is a reading of the hybrid logical
-clock that stamps writes, and the *ceiling* is a stored upper bound on that clock.
+The history is kept in facts.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Stores a fact without waiting for the disk. A fact is a small named value in a node's own store, never replicated.
+"""Stores a fact without waiting for the disk. Facts are never replicated.
 
 This is only for facts that the node can find out again if the write is lost.
 """

@@ -1,7 +1,5 @@
 """Decides whether acknowledged writes may have been lost with a disk, and keeps the alarm file `lost-writes` if so.
 
-A node that has lost its disk copies its records back from the other owners, which is a *refill*.
-
 Problem: a refill trusts the other owners. If they have lost their records too, for example because the same mount is
 missing on every machine, the refill ends without them. The cluster then looks healthy, and garbage collection removes
 chunks that the unmounted disks still list.

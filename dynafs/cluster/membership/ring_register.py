@@ -8,9 +8,9 @@ A node is *trusted* to serve requests if two conditions hold:
 - It is *admitted*: no member with a newer ring has *shut it out* (`refusal`), and no peer has a conflicting ring that
   cannot be merged with its own (`forks.rivals`, a *split*).
 
-The members of the first ring are the *founders*, and one that the cluster has never seen is *unmet*. Suppose that n1
-and n2 lose their disks, and found the cluster again while n3 is down. Their ring lists n3 as unmet, but n3's ring has
-met all three. The new ring is then called a *guess*, and n3 must not simply adopt it (`_set_apart`).
+A founder that the cluster has never seen is *unmet*. Suppose that n1 and n2 lose their disks, and found the cluster
+again while n3 is down. Their ring lists n3 as unmet, but n3's ring has met all three. The new ring is then called a
+*guess*, and n3 must not simply adopt it (`_set_apart`).
 
 This module is the acceptor and does no network calls; `ring_consensus` is the proposer. A node stores each promise and
 each accepted value before it replies. It adopts a decided state from any node that has it, if that state descends from

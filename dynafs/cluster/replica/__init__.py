@@ -1,7 +1,6 @@
 """How does a node serve its peers?
 
-This package is the receiving end of a coordinator's quorum requests. A record holds the versions and the causal context
-of an object, a chunk holds part of its contents, and a reference names a write that uses a chunk.
+This package is the receiving end of a coordinator's quorum requests.
 
 Problem: a replica must not lose a write that it has acknowledged, nor return data that was never written.
 

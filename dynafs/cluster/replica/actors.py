@@ -1,8 +1,8 @@
 """Actor names: the names under which a node stamps the versions that it writes.
 
-A stamp is a hybrid time plus an actor. A record's causal context is a version vector, {actor: time}, and covers every
-stamp of an actor up to that time. In a bucket that keeps siblings, the coordinator chooses the name of each new
-version's actor here. Other writes use their stamp as it was issued.
+A record's context covers every stamp of an actor up to the time that it has for that actor. In a bucket that keeps
+siblings, the coordinator chooses the name of each new version's actor here. Other writes use their stamp as it was
+issued.
 """
 
 from collections import OrderedDict

@@ -1,7 +1,7 @@
 """The replica's side of batched Paxos rounds: prepares and accepts for many objects in one request.
 
 `coordinator.bulk.shared_rounds` sends the batches. Each item goes to `RecordService` as if it were a request of its
-own. Its stamp (a hybrid time plus a node's name) is the Paxos ballot.
+own. Its stamp is the Paxos ballot.
 """
 
 import asyncio

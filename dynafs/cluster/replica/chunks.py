@@ -1,8 +1,7 @@
 """The replica's side of chunk reads and writes, called by peers and by this node's own coordinator.
 
-A chunk is a part of an object's contents, addressed by its hash. Erasure-coded fragments use the same handlers, and
-"piece" means either. A piece is stored with a reference, which names the write (`upload_id`) that uses it and protects
-it from garbage collection. Writes first pass the fence, which rejects an outdated ring version.
+Chunks and fragments use the same handlers. A piece is stored with a reference, which names the write (`upload_id`) that
+uses it and protects it from garbage collection. Writes first pass the fence.
 """
 
 import asyncio

@@ -1,9 +1,8 @@
 """Keeps both versions when the history of a versioned object has forked after a loss of disks.
 
-A replica consults this module when it merges records. A head is the record with an object's current version, and a
-version row is that of a noncurrent one. A node whose disk was restored from a snapshot takes three steps. Its sweep
-removes versions that were deleted meanwhile (`rejoin.zombies`). Its review merges the other owners' records into those
-that differ (`rejoin.return_review`). Its refill pulls the records that it lacks.
+A replica consults this module when it merges records. A node whose disk was restored from a snapshot takes three steps.
+Its sweep removes versions that were deleted meanwhile (`rejoin.zombies`). Its review merges the other owners' records
+into those that differ (`rejoin.return_review`). Its refill pulls the records that it lacks.
 
 Problem: a current version exists only in its head. If most owners come back on empty or restored disks, they
 accept writes on top of a missing or outdated head. That is a fork. When the other members return, the later head wins

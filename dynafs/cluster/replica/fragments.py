@@ -1,7 +1,7 @@
 """Lists this node's erasure-coded fragments for the background jobs of its peers.
 
-A stripe is the set of fragments of one chunk. Their ids share a prefix, so they sort together. The Merkle trees of
-anti-entropy leave fragments out, since no two nodes store the same ones; these lists take their place.
+The ids of a stripe's fragments share a prefix, so they sort together. The Merkle trees of anti-entropy leave fragments
+out, since no two nodes store the same ones; these lists take their place.
 """
 
 from collections.abc import Callable

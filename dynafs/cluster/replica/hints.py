@@ -1,8 +1,7 @@
 """The bookkeeping of hinted handoff on one node.
 
-A hint says that a record or chunk stored here must still reach its target, an owner that missed the write. The handlers
-of writes call `admit` before they store a hint, and `track` while it becomes durable. The handoff job reads the hints
-from here and delivers their data.
+The handlers of writes call `admit` before they store a hint, and `track` while it becomes durable. The handoff job
+reads the hints from here and delivers their data.
 """
 
 import asyncio

@@ -1,7 +1,4 @@
-"""Lists this node's manifests for garbage collection, which must know the chunks in use before it removes any.
-
-A manifest is the part of an object's version that names the chunks of its contents.
-"""
+"""Lists this node's manifests for garbage collection, which must know the chunks in use before it removes any."""
 
 import msgspec
 

@@ -1,7 +1,7 @@
 """The Paxos acceptor of one owner: the promises on which conditional writes rely.
 
-A replica consults this module for each prepare and each merge of a record. The ballot is a stamp, a hybrid time plus
-the writer's name. A version that Paxos has decided carries a lineage, the stamps of its predecessors.
+A replica consults this module for each prepare and each merge of a record. The ballot is a stamp. A version that Paxos
+has decided carries a lineage, the stamps of its predecessors.
 
 Problem: a conditional write checks the newest version and then stores its own. No other write may take effect between
 the two, and none may appear below the new version later.

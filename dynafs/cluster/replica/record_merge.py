@@ -1,9 +1,8 @@
 """How a replica merges an incoming record into its local one.
 
-Quorum writes (`records`), repairs and anti-entropy all end here. A record holds an object's versions and causal
-context; it absorbs another if their merge would not change it. Versions are ordered by their stamps, a hybrid time plus
-the writer's name. A versioned object has a head record for its current version, and a version row for each other one.
-Its history forks if most owners lose their disks and then accept writes on top of a missing or outdated head.
+Quorum writes (`records`), repairs and anti-entropy all end here. A record absorbs another if their merge would not
+change it. A versioned object's history forks if most owners lose their disks and then accept writes on top of a missing
+or outdated head.
 
 The store's `latest_record` includes pending writes, while `read_record` returns only what is durable. A merge builds on
 the former and never awaits, so concurrent writes of a key cannot lose each other's versions.

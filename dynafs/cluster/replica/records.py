@@ -1,11 +1,10 @@
 """Records on one node: handlers for reads and writes, used by peers and by the node's own coordinator.
 
-This is the replica's end of a quorum request. A record holds an object's versions and causal context. An incoming one
-passes the fence, which rejects outdated ring versions, is merged into the local one (`record_merge`), and is
-acknowledged when the result is durable.
+This is the replica's end of a quorum request. An incoming record passes the fence, is merged into the local one
+(`record_merge`), and is acknowledged when the result is durable.
 
-A stamp, a hybrid time plus the writer's name, orders versions and is the ballot in Paxos. One from the future is
-accepted if the sender's clock is right: it comes from a clock that was wrong once, or exceeds such a stamp (`stamps`).
+A stamp from the future is accepted if the sender's clock is right: it comes from a clock that was wrong once, or
+exceeds such a stamp (`stamps`).
 """
 
 import asyncio

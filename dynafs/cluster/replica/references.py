@@ -1,9 +1,8 @@
 """The replica's side of chunk references, on which garbage collection relies.
 
-A reference says that one write of an object uses a chunk. Messages call any write an "upload", and its id `upload_id`.
-Confirming a reference creates it or renews its time; a PUT may do so before it commits, and so do repairs. Releasing it
-says that the write probably no longer needs the chunk. For a released or old reference, garbage collection asks the
-object's owners whether the write still has a version (`find_uploads`).
+A PUT may confirm its references before it commits, and so do repairs. Confirming a missing reference creates it. For a
+released or old reference, garbage collection asks the object's owners whether the write still has a version
+(`find_uploads`).
 """
 
 import asyncio

@@ -1,7 +1,7 @@
 """Buckets that were made again by nodes that had lost them: the first bucket of a name keeps its settings.
 
 A bucket's settings are a replicated record, and a replica merges conflicting records here. Usually the version with the
-greatest stamp wins; a stamp is a hybrid time plus an actor, the name of the writing node.
+greatest stamp wins.
 
 Problem: clients create a bucket when they do not find it. In a cluster that runs on empty disks, that record is newer
 than the real one. As the last write it would end the real bucket's Deny, versioning and locks when the two meet.

@@ -1,9 +1,7 @@
 """The source of stamps: a hybrid logical clock that never repeats itself.
 
-A stamp orders the versions of an object. It is a hybrid time (milliseconds and a counter) plus an actor, the name of
-the writing node. A coordinator takes one for each write, and a replica checks incoming ones against its clock. The
-ceiling is a durable bound that is raised before any stamp reaches it; after a restart, the clock continues from there.
-A fact is a small durable value in this node's store.
+A coordinator takes a stamp for each write, and a replica checks incoming ones against its clock. The ceiling is raised
+before any stamp reaches it; after a restart, the clock continues from there.
 
 Problem: a wall clock that was far ahead leaves its time in the hybrid clock, and in the stamps of the objects that were
 written meanwhile. A stamp cannot be lowered: any replica of the old record would win over the new one.

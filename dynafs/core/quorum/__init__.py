@@ -1,7 +1,7 @@
 """WHEN is it done? Pure.
 
-Problem: one request goes to an object's owners, the N nodes of its preference list. After each reply, the coordinator
-must know whether the request has succeeded, can no longer succeed or must wait, and which replicas need repair.
+Problem: one request goes to an object's owners. After each reply, the coordinator must know whether the request has
+succeeded, can no longer succeed or must wait, and which replicas need repair.
 
 Rule: a tally per request (`ReadFold` or `WriteFold`, as in Riak's `*_core` and etcd's `quorum`). It takes replies one
 by one; `verdict` is PENDING, MET or LOST, and repairs are returned as data for the caller to execute. Each node counts

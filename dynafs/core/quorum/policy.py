@@ -1,8 +1,7 @@
 """Quorum sizes (N, R and W) and their limits.
 
-A request takes its bucket's policy, may override R and W, and hands it to the coordinator. Owners are the N nodes of an
-object's preference list. A strong bucket counts only owners and has R + W > N. An available bucket uses sloppy quorums,
-in which fallback nodes replace owners that fail.
+A request takes its bucket's policy, may override R and W, and hands it to the coordinator. A strong bucket counts only
+owners and has R + W > N. An available bucket uses sloppy quorums, in which fallback nodes replace owners that fail.
 """
 
 from dataclasses import dataclass, field, replace

@@ -1,8 +1,8 @@
 """The tally of a quorum read: combines replies into the newest record and a plan for read repair.
 
-The coordinator asks an object's owners (its N nodes) and enters their replies here. One owner sends its whole record,
-that is, the versions and their causal context; the others send a digest. If all digests are equal, that record is the
-result. Otherwise the tally names the owners to fetch whole records from.
+The coordinator asks an object's owners and enters their replies here. One owner sends its whole record; the others send
+a digest. If all digests are equal, that record is the result. Otherwise the tally names the owners to fetch whole
+records from.
 """
 
 from collections.abc import Callable, Collection, Sequence

@@ -1,7 +1,7 @@
 """The tally of a quorum write: turns acknowledgements and failures into a verdict.
 
-The coordinator sends a write to an object's owners (its N nodes) and enters each outcome here. Other rounds that only
-count replies, such as a Paxos prepare, use the same tally.
+The coordinator sends a write to an object's owners and enters each outcome here. Other rounds that only count replies,
+such as a Paxos prepare, use the same tally.
 """
 
 from collections.abc import Sequence

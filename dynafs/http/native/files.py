@@ -3,8 +3,7 @@
 They run after the request has been authorized, and translate it into calls of `FileGateway`, the object service that
 all APIs share. The `*_on_fast_path` variants serve small, simple requests that bypass aiohttp.
 
-Unlike S3, this API exposes siblings and causal contexts. An object's record holds its current versions, each identified
-by a stamp (hybrid time plus the node that wrote it). Here, "fields" are response headers.
+Unlike S3, this API exposes siblings and causal contexts. Here, "fields" are response headers.
 """
 
 import re

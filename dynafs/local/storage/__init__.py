@@ -1,4 +1,4 @@
-"""Stores one node's data on its disk: records (the versions of each object) and chunks (pieces of their contents).
+"""Stores one node's records and chunks on its disk.
 
 Problem: store small records and large chunks so that acknowledged writes survive a power cut, one fsync serves many
 writers, and a lost index can be rebuilt.

@@ -1,7 +1,6 @@
 """Checks that this process may use a node's files, before anything judges their contents.
 
-An "obstacle" is a cause of failure that says nothing about the data, such as wrong permissions or a read-only mount
-(`config.obstacles`). Without this check, RocksDB and the search for lost or outdated files would run into obstacles
+Without this check, RocksDB and the search for lost or outdated files would run into obstacles (`config.obstacles`)
 halfway through their work, and one at a time. In this module, `needs` is a mode for `os.access`.
 """
 

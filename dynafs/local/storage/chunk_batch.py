@@ -1,12 +1,11 @@
-"""Computes the combined effect of a batch of writes to chunks. `chunk_writes` defines them, and the terms.
+"""Computes the combined effect of a batch of writes to chunks. `chunk_writes` defines them.
 
 `chunk_table` then appends the new chunks to segment files and applies the changes to the index.
 
 A reference's `since_ms` is normally the time of its last confirmation. Two special values mark it as released: 0 if its
 upload is known to have ended, and GUESSED_MS (1) if the node only suspects that it is unused.
 
-The index is a key-value database, and a "row" is one of its entries. Names such as "chunks" and "node" are its column
-families (`disk.FAMILIES`).
+Names such as "chunks" and "node" are the index's column families (`disk.FAMILIES`).
 """
 
 from collections.abc import Callable, Iterator, Sequence

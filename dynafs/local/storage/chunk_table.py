@@ -1,8 +1,8 @@
 """Stores one node's chunks and the references to them.
 
-Chunk bytes are appended to segment files, and the index, the node's key-value database, has their places. A reference
-says that one upload uses a chunk; the chunk is removed with its last reference. All changes go through the lane, a
-group commit queue. `_commit` and what it calls run in the lane's thread, and the public methods in the event loop.
+Chunk bytes are appended to segment files, and the index has their places. A chunk is removed with its last reference.
+All changes go through the lane. `_commit` and what it calls run in the lane's thread, and the public methods in the
+event loop.
 """
 
 import asyncio

@@ -1,8 +1,7 @@
-"""The writes of the chunk lane, a group commit queue. `chunk_batch` computes their combined effect.
+"""The writes of the chunk lane. `chunk_batch` computes their combined effect.
 
-A chunk's "place" is its segment, offset and size. A "reference" says that one upload uses a chunk. Releasing a
-reference queues it for garbage collection, which may then drop it; the chunk goes with its last reference. A damaged
-copy is "quarantined": it stays on the disk, but is not served.
+A chunk's "place" is its segment, offset and size. Releasing a reference queues it for garbage collection, which may
+then drop it; the chunk goes with its last reference.
 """
 
 import asyncio

@@ -1,7 +1,6 @@
 """Group commit: a thread drains a queue of writes, makes each batch durable at once, then wakes all waiters.
 
-Such a queue with its thread is a "lane". Records and chunks have separate lanes, which are the last step of a PUT on
-each replica.
+Records and chunks have separate lanes, which are the last step of a PUT on each replica.
 
 The next batch collects while the current one is synced, so the number of fsyncs depends on the disk, not on the number
 of writes (described by DeWitt et al., 1984; used by IMS Fast Path before).

@@ -1,7 +1,6 @@
 """Tracks the space that overwritten and deleted ("dead") records take in the index, and frees it by compaction.
 
-This matters because records contain the contents of small files. A "slice" is a key range of about one RocksDB table,
-and a "fact" is a named value that the node stores in its index.
+This matters because records contain the contents of small files. A "slice" is a key range of about one RocksDB table.
 
 RocksDB compacts in proportion to what is written. A delete writes only a tiny tombstone, so the contents that it hides
 stay on the disk. RocksDB's trigger for deleted keys does not help: to RocksDB, a tombstone is an ordinary value until

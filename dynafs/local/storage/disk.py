@@ -1,8 +1,5 @@
 """The disk as the store uses it: segment files, an index and threads.
 
-Segments are large append-only files that hold the bytes of chunks. The index is an ordered key-value store for all
-else, divided into families (RocksDB's column families). Its entries are called rows, and its sorted files tables.
-
 `posix_disk` implements this for the real disk; the simulator has a disk that can lose unsynced data.
 """
 

@@ -1,7 +1,5 @@
 """Verifies the stored copy when a chunk is put a second time, and replaces that copy if it is damaged.
 
-The "lane" is the group commit queue for chunks. A quarantined copy stays on the disk, but is no longer served.
-
 Problem: the stored copy may be damaged without anybody knowing. A put that relied on it would confirm a file that
 cannot be read, and throw away the bytes that could have repaired it.
 

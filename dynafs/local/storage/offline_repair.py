@@ -1,8 +1,7 @@
 """Repairs or replaces the index of a stopped node, for the `dynafs storage` commands.
 
-The index is a RocksDB database. It has the records (the versions of each object), and the place of each chunk in the
-segment files. The places can be rebuilt from those files, but the records cannot. So an index that is replaced is
-always moved aside, never deleted.
+The index is a RocksDB database. It has the records and the place of each chunk in the segment files. The places can be
+rebuilt from those files, but the records cannot. So an index that is replaced is always moved aside, never deleted.
 
 Three things outside the index take part in a repair:
 

@@ -1,7 +1,6 @@
 """Turns errors of the operating system and of RocksDB into the store's own errors.
 
-An "obstacle" is a cause that says nothing about the data and that an operator can remove, such as wrong permissions
-(`config.obstacles`). It is also reported in the node's status, with its remedy.
+An obstacle (`config.obstacles`) is also reported in the node's status, with advice.
 """
 
 import errno

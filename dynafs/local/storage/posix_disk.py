@@ -1,7 +1,6 @@
 """The real implementation of the interfaces in `disk`: the operating system's files and threads, and RocksDB.
 
-Segments are the large append-only files that hold chunks. The ballast is a file that reserves space, and shrinks when
-the disk is full, so that the store can still delete and compact.
+The ballast shrinks when the disk is full, so that the store can still delete and compact.
 """
 
 import asyncio

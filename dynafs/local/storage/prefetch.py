@@ -1,6 +1,6 @@
 """Loads the chunks that downloads are about to read into the page cache, in long runs.
 
-A piece is a whole replica of a chunk, or one of its erasure-coded fragments. It is cold if it is not in the page cache.
+A piece is cold if it is not in the page cache.
 
 Problem: a download reads a slice at a time, and between two slices a hard disk seeks away to serve other clients.
 

@@ -1,7 +1,7 @@
 """Counts the commits of a store, so that a disk that has gone back in time can be recognized.
 
 A "run" lasts from the opening of a store to its close, and has a random id. A "position" is a run and a number of
-commits in it. A "doubt" is a reason to suspect that the disk lacks writes that it has confirmed.
+commits in it.
 
 Each batch of records also writes the number of commits of the current run. The rows of earlier runs stay, so the index
 can tell whether any position is part of its history, however far it has moved on since a restore. Before a batch is

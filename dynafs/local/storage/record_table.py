@@ -1,9 +1,8 @@
 """Stores one node's records and Paxos promises, and decides what readers see while writes become durable.
 
-A record has the versions and causal context of one key. The replica's handlers reach this table through the store.
-Writes go through the lane, a group commit queue, to the index, the node's key-value database. A write is "applied" once
-the index shows it, durable after the following sync, and "settled" once the event loop knows its outcome. Quorum reads
-see only durable records (`read_record`), while a merge starts from the latest write (`latest_record`).
+The replica's handlers reach this table through the store. Writes go through the lane to the index. A write is "applied"
+once the index shows it, durable after the following sync, and "settled" once the event loop knows its outcome. Quorum
+reads see only durable records (`read_record`), while a merge starts from the latest write (`latest_record`).
 """
 
 import asyncio

@@ -1,7 +1,7 @@
 """Indexes the segment entries that a crash kept out of the index, or rebuilds the whole chunk index.
 
-A segment is an append-only file of entries, each with a header, a record's key and a chunk. For each segment, the index
-stores its "indexed end", the offset up to which it knows the entries, in the column family `node`.
+Each entry of a segment has a header, a record's key and a chunk. For each segment, the index stores its indexed end in
+the column family `node`.
 
 An entry is valid if its header's checksum and its chunk's hash match. After an invalid one, the scan continues at the
 next valid header, so damage only affects the entries that it covers.

@@ -1,8 +1,5 @@
 """Counts the live chunks of each segment file in memory, so that compaction need not scan the index to find its work.
 
-A chunk is "live" in a segment if the index points to it there. All other entries are dead space. The chunk lane is the
-group commit queue through which all changes of chunks go.
-
 After the index is opened, `count` scans the chunks once, in the order of their ids, a page at a time between commits.
 `apply` adds each commit's changes, but only for the ids that the scan has passed; the scan will find the others itself.
 Both run in the lane's thread, so the counts are exact. Storing the counts would save the scan, but after a downgrade,

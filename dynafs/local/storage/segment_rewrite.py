@@ -1,6 +1,6 @@
 """Reads segment files for compaction and scrubbing: finds live chunks, verifies them, and prepares copies to move.
 
-A chunk is "live" in a segment if the index points to it there. All functions block, and none changes anything.
+All functions block, and none changes anything.
 """
 
 from collections.abc import Sequence

@@ -1,8 +1,7 @@
 """Lets background jobs inspect a node's segments, move chunks out of them, and free their space.
 
-A segment is an append-only file of chunks. A chunk is "live" in it if the index points to it there; the rest is dead
-space. Compaction lists a segment's live chunks, moves them, and then removes the file. The ledger (`segment_ledger`)
-counts live chunks independently, as a cross-check. The lane is the group commit queue for chunks, with its own thread.
+Compaction lists a segment's live chunks, moves them, and then removes the file. The ledger (`segment_ledger`) counts
+live chunks independently, as a cross-check.
 
 The index is reopened after a failed write, and may then point to other chunks than before. `Index.opening` counts the
 openings, so that no segment is freed on the basis of a list from an earlier one.

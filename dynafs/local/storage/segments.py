@@ -1,4 +1,4 @@
-"""Manages a store's segments, the numbered append-only files that contain its chunks.
+"""Manages a store's segment files.
 
 It tracks their sizes, caches open files, and reads the bytes at a "place" (segment, offset and size). One thread
 writes; the event loop and other threads read.

@@ -1,8 +1,8 @@
 """Opens a node's store, and presents its parts as one object that implements the port `Store`.
 
-Records are kept in the index, a key-value database (`record_table`), and chunks in append-only segment files
-(`chunk_table`). Most methods are those of the parts, bound directly. The `load_*` methods bring index rows into the
-cache, so that the synchronous reads that follow do not block the event loop.
+Records are kept in the index (`record_table`), and chunks in segment files (`chunk_table`). Most methods are those of
+the parts, bound directly. The `load_*` methods bring index rows into the cache, so that the synchronous reads that
+follow do not block the event loop.
 """
 
 import asyncio

@@ -11,8 +11,7 @@ The soft, hard and reserve marks are three rising fractions of the disk's size. 
 The file system is asked for its free space at intervals; written bytes are subtracted in between. So the level falls
 again whenever space is freed, by any program. With a separate index device, the fuller of the two sets the level.
 
-A hint is data that is held for another node until it can be delivered. The spool is a temporary file for uploads in
-progress. The ballast is a file that reserves space for deletes; while its space is in use, the disk is "exhausted".
+While the ballast's space is in use, the disk is "exhausted".
 """
 
 import asyncio

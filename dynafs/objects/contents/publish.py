@@ -1,9 +1,8 @@
 """The commit sequence of every write to an object: idempotency, quota, commit, event, and cleanup of unused chunks.
 
 It runs on the entry node, after the body is stored (`upload`), and leads to the quorum write of the record
-(`coordinator.commit`). A draft is a version that has no stamp yet. Its `upload_id` identifies the write, multipart or
-not. A lease is the time for which its chunks are safe from garbage collection although no record lists them. An event
-is an S3 notification, and a receipt is the result of a commit.
+(`coordinator.commit`). A draft's `upload_id` identifies the write, multipart or not. An event is an S3 notification,
+and a receipt is the result of a commit.
 """
 
 from collections.abc import Awaitable, Callable

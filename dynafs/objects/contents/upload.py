@@ -1,8 +1,7 @@
 """Uploads: store the body of a PUT and commit it as a version.
 
 This runs on the entry node, between the HTTP handler and `publish`. A small body is stored inline, in the object's
-record. A larger one is cut into chunks, which go to their owners first. Either way the result is a draft, a version
-that has no stamp yet.
+record. A larger one is cut into chunks, which go to their owners first. Either way the result is a draft.
 
 Each upload reserves a share of the node's buffer memory. A window limits the inline bytes in concurrent commits, so
 that they meet their deadline on a slow link. A pin tells garbage collection not to free the chunks early.

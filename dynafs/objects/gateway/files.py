@@ -1,10 +1,9 @@
 """Object operations that all HTTP APIs share: stat, open, list, put, copy, delete, and changes to versions.
 
-A handler on the entry node (the node that got the client's request) parses and authorizes the request, and then calls
-`FileGateway`. That looks up the bucket's storage policy and quorum, and leaves the data to the `contents` package.
+A handler on the entry node parses and authorizes the request, and then calls `FileGateway`. That looks up the bucket's
+storage policy and quorum, and leaves the data to the `contents` package.
 
-In class names, "file" means an object. An object's record is what the nodes store under its key: its versions and their
-causal context. Small contents are inline in the record; larger ones are stored separately, as chunks.
+Small contents are inline in the object's record; larger ones are stored separately, as chunks.
 """
 
 from collections.abc import AsyncIterator, Awaitable, Sequence

@@ -1,7 +1,6 @@
 """The index: the RocksDB database in which a node stores everything except the bytes of chunks.
 
-A row is a key with its value, and a family is a column family; `storage.disk.FAMILIES` lists their contents. A table is
-one of RocksDB's sorted, immutable files (*.sst), and the log is its write-ahead log.
+`storage.disk.FAMILIES` lists the contents of the families. The log is RocksDB's write-ahead log.
 
 Problem: RocksDB stores bytes under bytes. Records, chunk locations, references, hints and counts must stay readable,
 sorted for the scans that need them, and consistent with each other after a crash.

@@ -9,8 +9,7 @@ There is one tree of each kind, RECORDS and CHUNKS. An item's place is the hash 
 the hash of a record's key. The column family `trees` stores the sums. `by_partition` stores the digest of each record,
 sorted by place, so that one scan finds the records of a leaf. Both can be derived from the records and chunks.
 
-A row is a key and its value in a column family. A `sum_key` is a key in `trees`, and a `digest_key` one in
-`by_partition`. A sum of 0 needs no row.
+A `sum_key` is a key in `trees`, and a `digest_key` one in `by_partition`. A sum of 0 needs no row.
 """
 
 from collections.abc import Generator, Iterable, Iterator, Sequence

@@ -1,7 +1,6 @@
 """The queue of references that garbage collection has to look at, so that it need not read all the others.
 
-A reference says that an upload uses a chunk. It is released when the upload may no longer need the chunk. In this
-module, `row` is the key of a reference: the chunk id followed by the upload id.
+In this module, `row` is the key of a reference: the chunk id followed by the upload id.
 
 Entries are stored in `node`: "suspect:", chunk id, upload id -> the collector's note, empty at first. A family of their
 own would keep older releases from opening the index. The prefix sorts after those that are scanned there, so no other

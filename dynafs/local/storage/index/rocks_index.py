@@ -1,8 +1,6 @@
-"""Implements the index, a node's key-value database, with RocksDB.
+"""Implements the index with RocksDB.
 
-The index is broken from a failed write until it is reopened, and damaged once a checksum has failed. The ballast is a
-file that reserves disk space and lends it out when the disk is full. An obstacle is an error in the machine's setup,
-such as a missing permission, which says nothing about the data.
+The index is broken from a failed write until it is reopened, and damaged once a checksum has failed.
 
 After a failed write, RocksDB rejects all others until it is reopened. The index reopens it in place, before the next
 write, as soon as a probe shows that the disk has room for that; until then, reads continue. RocksDB rewrites the

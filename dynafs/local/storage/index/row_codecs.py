@@ -1,7 +1,6 @@
 """Encodes references and hints as rows of the index.
 
-A reference says that an upload of a file uses a chunk. A hint says that a record or chunk must still be delivered to
-another node, its target. In this module, `row` is the key of a row. Sizes below are in bytes.
+In this module, `row` is the key of a row. Sizes below are in bytes.
 
 Reference. Row: chunk id (32) | upload id (16). Value: since ms (8) | key of the file.
 Hint of a record. Row: target NUL "r" key. Value: since ms (8) | size bytes (4) | is counted (1).

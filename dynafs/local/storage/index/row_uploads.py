@@ -1,8 +1,8 @@
 """A secondary index that finds a noncurrent version of a file by the id of the upload that created it.
 
-In a versioned bucket, each noncurrent version has a record of its own, called its row. A chunk's reference names only a
-file and an upload. The key of a row also contains the version's number, which is chosen after the chunks are stored, so
-without this index a lookup would read all rows of the file.
+The rows here are those of noncurrent versions. A chunk's reference names only a file and an upload. The key of a row
+also contains the version's number, which is chosen after the chunks are stored, so without this index a lookup would
+read all rows of the file.
 
 Entries are stored in the column family `node`, in the batch that writes the row. Their key is "row:" and the upload id
 in hex, and their value is the key of the row.

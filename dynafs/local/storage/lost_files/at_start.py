@@ -1,8 +1,7 @@
 """Finds segment files that are missing or too short before a store opens, and quarantines their chunks.
 
-Segments are the numbered, append-only files that hold chunks. The index knows each chunk's place in them, and each
-segment's indexed end: the offset up to which it has been indexed. A file that is shorter than that has lost data. A
-quarantined chunk counts as damaged, so repair fetches it from another replica.
+A segment file that is shorter than its indexed end has lost data. A quarantined chunk counts as damaged, so repair
+fetches it from another replica.
 """
 
 from dynafs.local.observe.events import get_logger

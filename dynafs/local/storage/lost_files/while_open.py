@@ -1,9 +1,7 @@
 """Detects segment files that another program removes, truncates or restores while the store is open.
 
-Segments are the append-only files that hold chunks. Each file's size is compared with its indexed end, the offset up to
-which the index knows its contents. Chunks beyond the end of a shorter file are quarantined, so that repair replaces
-them. The additional chunks of a longer file are indexed. All changes go through the lane, the thread that commits
-chunks.
+The size of each segment file is compared with its indexed end. Chunks beyond the end of a shorter file are quarantined,
+so that repair replaces them. The additional chunks of a longer file are indexed. All changes go through the chunk lane.
 
 Callers also get the damage to report (`lost_files`, `damaged_chunks`). It comes from `SegmentTable.damage`, which
 counts the quarantined chunks of each segment, except those whose loss an operator has accepted.

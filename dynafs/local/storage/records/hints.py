@@ -1,6 +1,6 @@
 """Stores the hints for hinted handoff.
 
-A hint says that this node has an item (a record or a chunk) that it must still deliver to another node, the target.
+A hint's "item" is the record or chunk to deliver.
 """
 
 import asyncio

@@ -1,8 +1,8 @@
 """The group commit of records, Paxos promises, hints and facts (a node's own state).
 
-This is where `record_table` sends a write to make it durable. Each write is a row of the index, the node's key-value
-database. What is derived from a record (Merkle tree checksums, listing rows, usage counts) is written in the same
-atomic batch, so a crash cannot make them disagree.
+This is where `record_table` sends a write to make it durable. Each write is a row of the index. What is derived from a
+record (Merkle tree checksums, listing rows, usage counts) is written in the same atomic batch, so a crash cannot make
+them disagree.
 """
 
 import asyncio
