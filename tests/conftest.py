@@ -30,6 +30,8 @@ A package without a folder, such as `gateway` or `config`, is tested through the
 - `repository`: the rules for style, documentation and packaging, and the tools
 """
 
+# ruff: noqa: E402
+
 import argparse
 import gc
 import os
@@ -48,19 +50,21 @@ import structlog
 from aiohttp import ClientSession
 from hypothesis import settings as hypothesis_settings
 
+# Assertions in helpers show their values only if this comes before the first import of one.
+pytest.register_assert_rewrite("tests.support")
+
 from dynafs.system import keep_freed_memory, tame_garbage_collector
 from tests.support import changes, durations, shared_work, stalls, tiers
 from tests.support.commands import FORK_SERVER
 from tests.support.disks import box, posix_box
-from tests.support.local_cluster import SECRET, LocalCluster
+from tests.support.local_cluster import LocalCluster
 from tests.support.networks import add_machine
 from tests.support.other_stores import aws_profiles, garage, garage_server, minio, minio_server
 from tests.support.ports import free_port
 from tests.support.tls_switch import TLS, TLS_HELP
 
 __all__ = [
-    "SECRET", "LocalCluster", "add_machine", "aws_profiles", "box", "free_port", "garage", "garage_server", "minio",
-    "minio_server", "posix_box",
+    "add_machine", "aws_profiles", "box", "free_port", "garage", "garage_server", "minio", "minio_server", "posix_box",
 ]  # fmt: skip
 
 #: Of each property.

@@ -13,7 +13,7 @@ from dynafs.attach import Console, Prompt, socket_path
 from dynafs.attach.address import SOCKET_NAME, short_path
 from dynafs.attach.prompt import SESSIONS_MAX
 from dynafs.errors import NotFound, ServerUnreachable
-from tests.cli.test_commands import dynafs
+from tests.support.cli.own_process import dynafs
 from tests.support.waiting import until, until_equal
 
 

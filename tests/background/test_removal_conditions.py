@@ -13,19 +13,10 @@ from dynafs.core.wire.messages.records import PrepareRecord
 from dynafs.core.wire.records import record_digest
 from dynafs.core.wire.segments import chunk_id_of
 from dynafs.local.ports.rows import Hint, Reference
+from tests.support.simulated.removals import ALONE, KEY, UPLOAD, run, with_hints
 from tests.support.versioned_world import name_of, run_with_bucket
 
 pytestmark = pytest.mark.everyday
-
-KEY = name_of("file").key
-UPLOAD = b"u" * 16
-ALONE = {"nodes": 1, "n": 1, "r": 1, "w": 1}
-
-
-async def run(job):
-    job.run_now()
-    await asyncio.sleep(5)
-    job.pause()
 
 
 @pytest.mark.parametrize("obstacle", [None, "a file", "too young", "a new promise", "another digest"])
@@ -84,18 +75,6 @@ def test_released_reference_of_a_stored_file_is_confirmed_again():
         assert not store.reference_of(chunk.chunk_id).is_released
 
     run_with_bucket(check, **ALONE)
-
-
-async def with_hints(bucket, holder, targets):
-    """Write the file, and give one node its record with hints. Return that node."""
-    world = bucket.world
-    await bucket.put("file")
-    await asyncio.sleep(1)
-    record = world.nodes[targets[0]].store.read_record(KEY)
-    node = world.nodes[holder]
-    for target in targets:
-        await node.store.put_record(KEY, record, Hint(target, KEY, since_ms=node.services.clock.wall_ms()))
-    return node
 
 
 def test_owner_keeps_its_replica_after_it_has_delivered_a_hint():

@@ -14,7 +14,7 @@ from dynafs.client import DynafsClient
 from dynafs.config.endpoint import read_endpoint
 from dynafs.errors import ConfigError, ServerUnreachable
 from dynafs.node import Node
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.commands import start_command
 from tests.support.ports import free_port
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from dynafs.cli.spec.reading import SpecFile
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 
 
 @pytest.fixture

@@ -14,14 +14,13 @@ from dynafs.api.spec import BucketSpec, KeySpec, Spec
 from dynafs.client import DynafsClient
 from dynafs.errors import NotFound, ServerRefused
 from dynafs.objects.gateway.authorization import ROOT_KEY
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import S3Client
-from tests.support.local_cluster import LocalCluster
-from tests.support.ports import free_port
+from tests.support.cli.in_process import dynafs
+from tests.support.cli.specs import PAGE, SECRET, TOKEN, Store, store, workplace
 from tests.support.processes import ROOT
+from tests.support.s3.servers import S3Client
 
-TOKEN, SECRET = "a-token-of-good-length", "the-secret-of-the-website"
-PAGE = Path(__file__).parents[2] / "dynafs/docs/operating/apply.md"
+__all__ = ["store", "workplace"]
+
 EXAMPLE = PAGE.read_text().split("```toml\n")[1].split("```")[0]
 UNUSUAL = r"""
 [buckets.odd]
@@ -40,38 +39,6 @@ lifecycle = [{ id = "\"\\\u001b\u007f\u202e😀", prefix = "a\nb", expire_on = 2
 grants = { "pho*" = ["list"], later = ["write", "purge", "get"] }
 expires = 2040-01-31T12:00:00.123456+02:00
 """
-
-
-class Store:
-    """One node, and the commands for it."""
-
-    def __init__(self, path):
-        self.s3 = f"127.0.0.1:{free_port()}"
-        self.nodes = LocalCluster(path, count=1, n=1, r=1, w=1, http={"token": TOKEN}, s3={"listen": self.s3})
-
-    async def run(self, *arguments, token=TOKEN, code=0):
-        found, out, err = await dynafs(*arguments, "--token", token, url=self.nodes.url())
-        assert found == code, out + err
-        assert SECRET not in out + err
-        return out + err
-
-    async def apply(self, text, *options, **expected):
-        Path("store.toml").write_bytes(text.encode())
-        return await self.run("apply", "-f", "store.toml", *options, **expected)
-
-
-@pytest.fixture(autouse=True)
-def workplace(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("WEBSITE_SECRET", SECRET)
-
-
-@pytest.fixture
-async def store(tmp_path):
-    made = Store(tmp_path / "single")
-    await made.nodes.launch("n1")
-    yield made
-    await made.nodes.stop()
 
 
 async def test_the_documented_file_applies_once(store, tmp_path):

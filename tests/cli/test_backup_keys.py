@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from dynafs.client import DynafsClient
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.commands import PIPE, STDOUT, start_command
 
 WARNING = re.compile(r"warning: .*?(\S+) has.* admin in the locked buckets? ([\w, ]+), so it can bypass")

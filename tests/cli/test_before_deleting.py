@@ -1,20 +1,14 @@
 """What `restore`, `rm -r` and `sync --delete` say before and after they delete, on a terminal and in a script."""
 
-import asyncio
-import os
-import pty
 import re
-import sys
-from pathlib import Path
 
 import pytest
 
 from dynafs.cli.history.undo import undo_times
 from dynafs.client import DynafsClient
 from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
-from tests.cli.in_process import dynafs
-from tests.cli.test_terminal import read_all
-from tests.support.commands import FORK_SERVER
+from tests.support.cli.in_process import dynafs
+from tests.support.cli.terminals import typed
 from tests.support.history import current, moment
 
 FILES = {"a/1": b"one", "a/2": b"two"}
@@ -36,32 +30,6 @@ async def client(make_cluster, monkeypatch):
 async def store(client, files=FILES, bucket="work"):
     for path, data in files.items():
         await client.put(bucket, path, data)
-
-
-async def typed(client, line, answer=""):
-    """Run a line in a shell with a terminal for each stream; return exit code, standard output and error."""
-    parents, children = zip(*(pty.openpty() for _ in range(3)), strict=True)
-    os.write(parents[0], f"{answer}\n".encode())
-    function, descriptor = FORK_SERVER.shell_function()
-    path = f"{Path(sys.executable).parent}:{os.defpath}"
-    process = await asyncio.create_subprocess_exec(
-        "bash",
-        "-c",
-        function + line,
-        pass_fds=[descriptor],
-        env={**os.environ, "DYNAFS_URL": client.url, "PATH": path, "TERM": "dumb"},
-        stdin=children[0],
-        stdout=children[1],
-        stderr=children[2],
-    )
-    for child in children:
-        os.close(child)
-    try:
-        outputs = await asyncio.gather(*(asyncio.to_thread(read_all, parent) for parent in parents[1:]))
-        return await process.wait(), *(output.decode().replace("\r", "") for output in outputs)
-    finally:
-        for parent in parents:
-            os.close(parent)
 
 
 def undo_commands(text):

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 
 
 @pytest.fixture

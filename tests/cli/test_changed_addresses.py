@@ -9,7 +9,7 @@ import pytest
 
 from dynafs.cli.nodes.launch import Launch
 from dynafs.node import Node
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.ports import free_port
 from tests.support.waiting import until
 

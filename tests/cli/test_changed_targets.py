@@ -11,8 +11,8 @@ from dynafs.cli.history.purge import Purge
 from dynafs.client import DynafsClient, part_upload
 from dynafs.core.files.versioning import VersioningMode
 from dynafs.errors import ServerRefused
-from tests.cli.in_process import dynafs
-from tests.cli.test_folders import _own_home, files_in, make_folder
+from tests.support.cli.folders import _own_home, files_in, make_folder
+from tests.support.cli.in_process import dynafs
 
 __all__ = ["_own_home"]
 

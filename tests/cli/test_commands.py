@@ -9,24 +9,10 @@ import pytest
 
 from dynafs.client import DynafsClient, Prefix
 from dynafs.errors import ServerRefused, ServerUnreachable
-from tests.support.commands import PIPE, start_command
+from tests.support.cli.own_process import dynafs
 from tests.support.local_cluster import shares_cluster
 from tests.support.stream_server import listening
-from tests.support.waiting import WAIT_S_MAX, until_equal
-
-
-async def dynafs(
-    *arguments: object, url: str = "", data: bytes | None = None, timeout_s: float = WAIT_S_MAX
-) -> tuple[int, str, str]:
-    """Run the command; return exit code, standard output, standard error."""
-    variables = {"DYNAFS_URL": url, "COLUMNS": "200"}
-    process = await start_command(*arguments, stdin=PIPE, stdout=PIPE, stderr=PIPE, variables=variables)
-    try:
-        out, err = await asyncio.wait_for(process.communicate(data), timeout_s)
-    except TimeoutError:
-        process.kill()
-        raise
-    return process.returncode, out.decode(errors="replace"), err.decode(errors="replace")
+from tests.support.waiting import until_equal
 
 
 async def wait_for_all_chunks(url: str, bucket: str, path: str) -> None:

@@ -11,7 +11,7 @@ import pytest
 from aiohttp import ClientError, request
 
 from dynafs.client import DynafsClient
-from tests.cli.test_dev import dev_port
+from tests.support.cli.dev_ports import dev_port
 from tests.support.machines import WAIT_S, Machine, data_options
 from tests.support.waiting import until
 

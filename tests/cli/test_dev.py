@@ -16,17 +16,12 @@ from aiohttp import web
 
 import dynafs
 from dynafs.cli.nodes.dev import _opened_by, _wait_ready
-from dynafs.cli.nodes.dev_settings import PEER_PORT_OFFSET, S3_PORT_OFFSET, SITE_PORT_OFFSET, prepare
+from dynafs.cli.nodes.dev_settings import PEER_PORT_OFFSET, SITE_PORT_OFFSET, prepare
 from dynafs.cli.nodes.interpreter import own_command, own_environment
 from dynafs.local.storage.directory import DataDirectory
-from tests.support.ports import free_port
+from tests.support.cli.dev_ports import dev_port
 
 START_S = 60
-
-
-def dev_port(nodes: int) -> int:
-    above = [offset + number for offset in (PEER_PORT_OFFSET, S3_PORT_OFFSET - 1) for number in range(nodes + 1)]
-    return free_port(nodes, above)
 
 
 async def start_dev(*arguments: object, cwd: Path) -> asyncio.subprocess.Process:

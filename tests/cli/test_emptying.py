@@ -7,7 +7,7 @@ import pytest
 
 from dynafs.client import DynafsClient, delete_prefix
 from dynafs.errors import RequestInvalid, ServerRefused, TargetChanged
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.history import current
 
 PAGE = 4

@@ -8,9 +8,9 @@ import pytest
 import pytest_asyncio
 
 from dynafs.client import DynafsClient
-from tests.cli.test_commands import dynafs
-from tests.client.serving import answering, json_answer
+from tests.support.cli.own_process import dynafs
 from tests.support.local_cluster import shares_cluster
+from tests.support.native.odd_servers import answering, json_answer
 
 
 async def shell(script: str, url: str) -> tuple[int, str, str]:

@@ -14,9 +14,9 @@ import pytest_asyncio
 
 from dynafs.client import DynafsClient
 from dynafs.client.destination import draft
-from tests.cli.test_commands import dynafs
-from tests.client.serving import answering
+from tests.support.cli.own_process import dynafs
 from tests.support.local_cluster import shares_cluster
+from tests.support.native.odd_servers import answering
 
 CONTENTS = b"from the cluster"
 

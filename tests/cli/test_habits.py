@@ -11,8 +11,8 @@ import typer
 from dynafs.api.times import iso_time, local_time
 from dynafs.cli.main import app
 from dynafs.client import DynafsClient
-from tests.cli.in_process import dynafs
-from tests.cli.test_terminal import on_terminal
+from tests.support.cli.in_process import dynafs
+from tests.support.cli.terminals import on_terminal
 from tests.support.stored_files import command as own_process
 
 

@@ -10,9 +10,9 @@ from dynafs.core.files import FileName
 from dynafs.errors import ServerRefused
 from dynafs.objects.gateway import BodyInfo, Write
 from dynafs.system import SystemClock
-from tests.cli.in_process import dynafs
-from tests.cli.test_apply import SECRET, TOKEN, store, workplace
-from tests.http.s3.conftest import S3Client
+from tests.support.cli.in_process import dynafs
+from tests.support.cli.specs import SECRET, TOKEN, store, workplace
+from tests.support.s3.servers import S3Client
 
 __all__ = ["store", "workplace"]
 

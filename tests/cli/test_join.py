@@ -11,7 +11,7 @@ from dynafs.client import DynafsClient
 from dynafs.config import split_address
 from dynafs.core.wire.join import JoinToken
 from dynafs.node import Node
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.managed_node import port_variables, serving
 from tests.support.ports import free_port

@@ -7,8 +7,8 @@ import pytest
 
 from dynafs.core.access import AccessKey
 from dynafs.errors import PolicyInvalid, ServerRefused
-from tests.cli.in_process import dynafs
-from tests.cli.test_rights import SECRET, operator, store, workplace
+from tests.support.cli.in_process import dynafs
+from tests.support.cli.specs import SECRET, operator, store, workplace
 from tests.support.policy_documents import document, key_document, statement
 
 __all__ = ["operator", "store", "workplace"]

@@ -10,7 +10,7 @@ from aiohttp import ClientSession, CookieJar
 
 from dynafs.api.spec import KeySpec, Spec
 from dynafs.client import DynafsClient
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 
 TOKEN = "a-token-of-good-length"
 

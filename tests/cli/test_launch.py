@@ -14,7 +14,7 @@ from dynafs.config import load_settings
 from dynafs.errors import ConfigError, StoreRefused
 from dynafs.local.storage import open_store_in
 from dynafs.local.storage.index_home import open_directory
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.managed_node import port_variables
 from tests.support.stored_files import command
 

@@ -9,8 +9,8 @@ import pytest
 from dynafs.client import DynafsClient
 from dynafs.client.lock import Entry, Lock
 from dynafs.errors import ServerRefused
-from tests.cli.in_process import dynafs as in_process
-from tests.cli.test_commands import dynafs
+from tests.support.cli.in_process import dynafs as in_process
+from tests.support.cli.own_process import dynafs
 from tests.support.local_cluster import shares_cluster
 from tests.support.waiting import until
 

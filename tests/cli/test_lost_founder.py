@@ -12,7 +12,7 @@ from dynafs.cli.nodes.managed import ManagedDirectory
 from dynafs.cli.nodes.provisioning import provision, provisions_of
 from dynafs.errors import StoreRefused
 from dynafs.node import Node
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.local_cluster import SECRET
 from tests.support.ports import free_port
 from tests.support.returning_nodes import shorten_wait_after_loss

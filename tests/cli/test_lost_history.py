@@ -5,8 +5,8 @@ import json
 import pytest
 
 from dynafs.client import DynafsClient
-from tests.cli.in_process import dynafs
-from tests.cli.test_before_deleting import typed
+from tests.support.cli.in_process import dynafs
+from tests.support.cli.terminals import typed
 from tests.support.history import current, moment
 
 

@@ -10,7 +10,7 @@ from contextlib import closing
 import boto3
 from aiohttp import ClientSession
 
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.commands import ROOT
 from tests.support.managed_node import port_variables, serving
 from tests.support.stored_files import command

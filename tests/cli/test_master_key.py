@@ -5,7 +5,7 @@ import pytest
 from dynafs.config import load_settings
 from dynafs.config.master_key import key_fingerprint, parse_master_key, read_master_key
 from dynafs.errors import ConfigError
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.encryption import MASTER_KEY, MASTER_KEY_BYTES
 from tests.support.machines import Machine, data_options
 

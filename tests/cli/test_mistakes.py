@@ -5,7 +5,7 @@ import json
 import pytest
 from aiohttp import ClientSession
 
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 
 TOKEN = "a-token-of-good-length"
 SECRET = "a-secret-of-good-length"

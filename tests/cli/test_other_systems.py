@@ -12,9 +12,9 @@ from packaging.requirements import Requirement
 
 from dynafs.client import DynafsClient
 from dynafs.client.part_upload import PART_SIZE_BYTES
-from tests.http.s3.conftest import SECRET
-from tests.mirror.sites import site
+from tests.support.mirror.sites import site
 from tests.support.other_systems import NODE_PACKAGES, WITH_CREATION_TIMES, other_system
+from tests.support.s3.servers import SECRET
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

@@ -1,6 +1,6 @@
 """A plan has one warning for each kind of risk."""
 
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 
 
 async def test_growing_from_one_node_suggests_more_copies_once(make_cluster):

@@ -21,7 +21,7 @@ from dynafs.cli.terminal import transfer_bar
 from dynafs.http.responses import http_date
 from dynafs.http.s3 import call
 from dynafs.local.storage.checkpoints import Checkpoint
-from tests.cli.test_terminal import logging_like_a_node
+from tests.support.cli.terminals import logging_like_a_node
 
 pytestmark = pytest.mark.everyday
 

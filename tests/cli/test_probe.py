@@ -14,11 +14,11 @@ from aiohttp import web
 from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.client import DynafsClient
 from dynafs.core.files.notifications import NotificationRule
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import TOKEN, S3Client
+from tests.support.cli.in_process import dynafs
 from tests.support.commands import start_command
 from tests.support.ports import free_port
 from tests.support.reverse_proxies import printed, running
+from tests.support.s3.servers import TOKEN, S3Client
 from tests.support.waiting import until
 
 ALL_STEPS = ["resolve", "connect", "clock", "signature", "limit", "small", "multipart"]

@@ -12,7 +12,7 @@ from dynafs.client import DynafsClient
 from dynafs.core.files.content_type import guess_content_type
 from dynafs.errors import Overloaded, SourceChanged
 from dynafs.objects.gateway.multipart import MultipartGateway
-from tests.cli.test_commands import dynafs
+from tests.support.cli.own_process import dynafs
 from tests.support.local_cluster import shares_cluster
 from tests.support.waiting import until
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.local_cluster import shares_cluster
 from tests.support.lost_nodes import request
 from tests.support.quorum_buckets import lose, make_filled, refusals, said

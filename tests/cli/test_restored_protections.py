@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from dynafs.client import DynafsClient
-from tests.cli.test_apply import TOKEN, Store, workplace  # noqa: F401
+from tests.support.cli.specs import TOKEN, Store, workplace  # noqa: F401
 from tests.support.encryption import ENCRYPTION, turn_encryption_on
 from tests.support.local_cluster import LocalCluster
 

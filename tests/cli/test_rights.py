@@ -9,13 +9,12 @@ import pytest
 
 from dynafs.api.keys import KeyGrant
 from dynafs.api.policy_problems import problems_of
-from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
-from tests.cli.in_process import dynafs
-from tests.cli.test_apply import PAGE, SECRET, TOKEN, store, workplace
-from tests.http.s3.conftest import S3Client
+from tests.support.cli.in_process import dynafs
+from tests.support.cli.specs import PAGE, SECRET, TOKEN, connect, operator, store, workplace
+from tests.support.s3.servers import S3Client
 
-__all__ = ["store", "workplace"]
+__all__ = ["operator", "store", "workplace"]
 
 GUIDE = (PAGE.parents[1] / "rights.md").read_text()
 OFFICE_ONLY = GUIDE.split("```json\n")[1].split("```")[0]
@@ -24,16 +23,6 @@ OFFICE_ONLY = GUIDE.split("```json\n")[1].split("```")[0]
 def policy(effect="Allow", action="s3:GetObject", resource="team/*", **more):
     statement = {"Effect": effect, "Action": action, "Resource": f"arn:aws:s3:::{resource}", **more}
     return json.dumps({"Version": "2012-10-17", "Statement": statement}, ensure_ascii=False)
-
-
-def connect(store, token=""):
-    return DynafsClient(store.nodes.url(), token, is_ring_aware=False)
-
-
-@pytest.fixture
-async def operator(store):
-    async with connect(store, TOKEN) as client:
-        yield client
 
 
 async def status_of(request):

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.ports import free_port
 from tests.support.waiting import until_equal
 

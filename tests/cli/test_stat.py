@@ -2,8 +2,8 @@
 
 import json
 
-from tests.cli.in_process import dynafs
-from tests.cli.test_terminal import on_terminal
+from tests.support.cli.in_process import dynafs
+from tests.support.cli.terminals import on_terminal
 
 
 async def test_tags_are_shown_on_a_terminal_and_in_json_but_not_in_a_pipe(make_cluster, session) -> None:

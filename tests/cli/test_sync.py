@@ -11,10 +11,10 @@ from dynafs.api.uploads import NewUpload
 from dynafs.cli.files import checksums, comparison
 from dynafs.client import DynafsClient
 from dynafs.client.body import Body
-from tests.cli.in_process import dynafs
-from tests.cli.test_folders import FILES, _own_home, files_in, make_folder, names
-from tests.http.s3.conftest import TOKEN, own, start_s3
+from tests.support.cli.folders import FILES, _own_home, files_in, make_folder, names
+from tests.support.cli.in_process import dynafs
 from tests.support.local_cluster import shares_cluster
+from tests.support.s3.servers import TOKEN, own, start_s3
 
 __all__ = ["_own_home", "own", "start_s3"]
 

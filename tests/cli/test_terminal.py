@@ -1,14 +1,8 @@
 """Output of the command to terminals and pipes."""
 
-import asyncio
 import json
-import logging
 import os
-import pty
 import re
-import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -19,10 +13,9 @@ from rich.table import Table
 
 from dynafs.cli.terminal import Screen, print_json, shown
 from dynafs.client import DynafsClient
-from dynafs.local.observe.events import configure_logs
-from tests.cli.test_commands import dynafs
-from tests.client.serving import answering, json_answer
-from tests.support.commands import start_command
+from tests.support.cli.own_process import dynafs
+from tests.support.cli.terminals import logging_like_a_node, on_terminal
+from tests.support.native.odd_servers import answering, json_answer
 
 EVIL = "\x1b]0;owned\x07\x1b[2J\n      5 GiB  forged\r\x9b1m\u202egnp\u2066[red]x[/red][/x]\\[/y]"
 CLI = Path(__file__).parents[2] / "dynafs" / "cli"
@@ -130,33 +123,6 @@ def assert_harmless(output: str) -> None:
     assert "\n      5 GiB  forged" not in output
 
 
-async def on_terminal(*arguments: object, url: str, script: str = "") -> str:
-    """Run the command, or a Python script, on a new terminal; return its output."""
-    parent, child = pty.openpty()
-    variables = {"DYNAFS_URL": url, "TERM": "xterm"}
-    with open(child, "r+b", 0) as terminal:
-        streams = dict.fromkeys(("stdin", "stdout", "stderr"), terminal)
-        if script:
-            environment = os.environ | variables
-            process = await asyncio.create_subprocess_exec(sys.executable, "-c", script, env=environment, **streams)
-        else:
-            process = await start_command(*arguments, variables=variables, **streams)
-    output = await asyncio.to_thread(read_all, parent)
-    await process.wait()
-    os.close(parent)
-    return output.decode()
-
-
-def read_all(descriptor: int) -> bytes:
-    data = bytearray()
-    while True:
-        try:
-            piece = os.read(descriptor, 65536)
-        except OSError:  # all processes have closed the terminal
-            return bytes(data)
-        data += piece
-
-
 async def test_scripts_get_exact_names(cluster) -> None:
     """With --null, each followed by a NUL, or with --json; not with both."""
     async with DynafsClient(cluster.url()) as client:
@@ -168,20 +134,6 @@ async def test_scripts_get_exact_names(cluster) -> None:
     assert [row["path"] for row in json.loads(out)] == ["a\nb", "d/x"]
     assert (await dynafs("ls", "-0", "--json", url=cluster.url()))[0] == 2
     assert "a\\nb" in (await dynafs("ls", "demo", url=cluster.url()))[1]
-
-
-@contextmanager
-def logging_like_a_node(style: str) -> Iterator[None]:
-    """Undo all of it afterwards: otherwise, warnings of libraries would be among the log events of later tests."""
-    before, handlers = structlog.get_config(), logging.getLogger().handlers
-    try:
-        configure_logs("info", style)
-        yield
-    finally:
-        structlog.configure(**before)
-        structlog.contextvars.clear_contextvars()
-        logging.getLogger().handlers = handlers
-        logging.captureWarnings(capture=False)
 
 
 def test_console_log_of_a_node_escapes_names(capsys: pytest.CaptureFixture[str]) -> None:

@@ -8,8 +8,8 @@ import pytest
 
 from dynafs.client import DynafsClient
 from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
-from tests.cli.in_process import dynafs
-from tests.suites.contract.programs import contents
+from tests.support.cli.in_process import dynafs
+from tests.support.contract.programs import contents
 from tests.support.history import current, history, moment
 
 

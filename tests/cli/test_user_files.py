@@ -14,8 +14,8 @@ from dynafs.errors import ConfigError
 from dynafs.http.connections.certificate import ServerCertificate
 from dynafs.local.storage.directory import DataDirectory
 from dynafs.runtime import named
-from tests.cli.in_process import dynafs
-from tests.cli.test_folders import files_in, make_folder
+from tests.support.cli.folders import files_in, make_folder
+from tests.support.cli.in_process import dynafs
 
 pytestmark = pytest.mark.everyday
 

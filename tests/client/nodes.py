@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from dynafs.client import DynafsClient
 from dynafs.core.files import FileName
 from dynafs.core.ring import file_hash, partition_of
-from tests.conftest import LocalCluster
+from tests.support.local_cluster import LocalCluster
 from tests.support.stream_server import listening
 
 CONTENTS_HEAD = b'HTTP/1.1 200 OK\r\nX-Dynafs-Version: 1-n1-0\r\nETag: "x"\r\nContent-Length: 0\r\n\r\n'

@@ -7,7 +7,7 @@ import pytest_asyncio
 
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused, SiblingsFound
-from tests.cli.test_commands import dynafs
+from tests.support.cli.own_process import dynafs
 from tests.support.local_cluster import shares_cluster
 
 

@@ -20,8 +20,8 @@ from dynafs.client import DynafsClient, part_upload
 from dynafs.core.files import FileName
 from dynafs.core.files.envelope import PLAINTEXT_SIZE_BYTES as BLOCK
 from dynafs.errors import DynafsError, ServerRefused, SiblingsFound
-from tests.cli.in_process import dynafs
 from tests.client.nodes import learned, owners_of, serving_node
+from tests.support.cli.in_process import dynafs
 from tests.support.commands import PIPE, start_command
 from tests.support.encrypted_files import (
     CUSTOMER_KEY,

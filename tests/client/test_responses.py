@@ -15,8 +15,8 @@ from dynafs.errors import (
     ServerRefused,
     ServerUnreachable,
 )
-from tests.client.serving import answering, json_answer
 from tests.support.local_cluster import shares_cluster
+from tests.support.native.odd_servers import answering, json_answer
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.everyday

@@ -10,7 +10,7 @@ from dynafs.client.requests.retries import asks_for_patience, delete_with_retrie
 from dynafs.core.files.version import etag_of
 from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import ContentMismatch, DynafsError, ServerRefused, ServerUnreachable
-from tests.client.serving import answering
+from tests.support.native.odd_servers import answering
 
 pytestmark = pytest.mark.everyday
 

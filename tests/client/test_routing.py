@@ -15,7 +15,7 @@ from dynafs.core.files import FileName
 from dynafs.core.ring.change import Change
 from dynafs.errors import RingError, ServerUnreachable
 from tests.client.nodes import FakeNode, description, json_body, learned, owners_of, serving_node
-from tests.conftest import LocalCluster
+from tests.support.local_cluster import LocalCluster
 
 PATHS = [f"f{i}" for i in range(24)]
 

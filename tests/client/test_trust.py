@@ -11,7 +11,7 @@ from dynafs.client import DynafsClient
 from dynafs.client.requests import routing
 from dynafs.errors import RequestInvalid, ServerRefused, ServerUnreachable
 from tests.client.nodes import learned
-from tests.conftest import LocalCluster
+from tests.support.local_cluster import LocalCluster
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ them.
 
 from fsspec.tests.abstract import AbstractCopyTests, AbstractGetTests, AbstractPutTests
 
-from tests.filesystem.test_abstract import Fixtures
+from tests.support.fsspec_suites import Fixtures
 
 
 class TestPatterns(Fixtures):

@@ -15,17 +15,9 @@ from dynafs.services import Services
 from tests.support import coding
 from tests.support.local_cluster import shares_cluster
 from tests.support.lost_nodes import request, run, wait_for
+from tests.support.operating.absences import AT_ONCE, let_limits_pass
 from tests.support.planted_faults import report_like_wire_7
 from tests.support.waiting import until
-
-AT_ONCE = {"out_after_s": 0.5, "rebuild_after_s": 0.5}
-
-
-async def let_limits_pass(cluster):
-    """Wait for runs of the job that acts on `AT_ONCE`. They are a tenth of it apart, and add up to twice as long."""
-    job = cluster.nodes["n1"].services.jobs["absences"]
-    runs = job.status.runs + 20
-    await until(lambda: job.status.runs > runs)
 
 
 async def metrics(cluster):

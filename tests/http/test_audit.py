@@ -3,7 +3,6 @@
 import asyncio
 import json
 import time
-from pathlib import Path
 
 import pytest
 from aiohttp import ClientSession, FormData
@@ -11,11 +10,9 @@ from aiohttp import ClientSession, FormData
 from dynafs.http.access import audit
 from dynafs.http.access.refusals import ADDRESSES_MAX, RefusalCount
 from dynafs.local.observe import metrics
-from tests.http.clocks import stop_clock
+from tests.support.controlled_clocks import stop_clock
+from tests.support.native.access import RIGHT, TOKEN, lines_of
 from tests.support.waiting import WAIT_S_MAX, until, until_equal
-
-TOKEN = "a-token-of-good-length"
-RIGHT = {"Authorization": f"Bearer {TOKEN}"}
 
 
 @pytest.fixture
@@ -24,14 +21,6 @@ async def guarded(make_cluster):
     cluster = make_cluster(count=1, n=1, r=1, w=1, http={"token": TOKEN})
     await cluster.launch("n1")
     return cluster
-
-
-async def lines_of(cluster) -> list[dict]:
-    """Stop the node; return its audit log."""
-    path = Path(cluster.settings("n1").node.data_dir) / "audit.log"
-    await cluster.stop()
-    assert path.stat().st_mode & 0o077 == 0
-    return [json.loads(line) for line in path.read_text().splitlines()]
 
 
 async def test_changes_and_refusals_have_lines_without_secrets(guarded, session: ClientSession) -> None:

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from tests.http.raw_http import ask
 from tests.support.local_cluster import shares_cluster
+from tests.support.raw_http import ask
 
 ROUTES = [
     ("PUT", "/v1/buckets/new"),

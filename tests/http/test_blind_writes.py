@@ -3,17 +3,8 @@
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.local.observe import metrics
+from tests.support.native.writes import put, writes
 from tests.support.waiting import until
-
-
-def writes(rounds: str) -> float:
-    return metrics.REGISTRY.get_sample_value("dynafs_write_rounds_total", {"rounds": rounds}) or 0.0
-
-
-async def put(session: ClientSession, url: str, body: bytes) -> None:
-    async with session.put(url, data=body) as response:
-        assert response.status == 201, await response.text()
 
 
 async def test_writes_take_one_round_while_all_owners_are_up(make_cluster, session: ClientSession) -> None:

@@ -10,7 +10,7 @@ from aiohttp import ClientSession
 from dynafs.api.buckets import NewBucket
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
-from tests.cluster.membership.test_introduction import newcomer
+from tests.support.operating.new_nodes import newcomer
 from tests.support.waiting import until
 
 

@@ -5,7 +5,7 @@ import json
 from aiohttp import ClientSession
 
 from dynafs.client import DynafsClient
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.local_cluster import LocalCluster
 from tests.support.waiting import until_equal
 

@@ -13,9 +13,9 @@ from dynafs.core.access.rights import BUCKET_RIGHTS
 from dynafs.http.access import audit
 from dynafs.http.native.route_table import ROUTES
 from dynafs.objects.catalog.access_keys import LIFETIME_S
+from tests.support.native.access import TOKEN, bearer, make_key
 from tests.support.waiting import until, until_equal
 
-TOKEN = "a-token-of-good-length"
 #: {a path parameter: what stands for it}
 NAMES = {
     "{bucket}": "photos",
@@ -48,18 +48,6 @@ async def guarded(make_cluster, monkeypatch: pytest.MonkeyPatch):
     cluster = make_cluster(count=1, n=1, r=1, w=1, http={"token": TOKEN})
     await cluster.launch("n1")
     return cluster
-
-
-def bearer(value: str) -> dict[str, str]:
-    return {"Authorization": f"Bearer {value}"}
-
-
-async def make_key(session: ClientSession, url: str, **new: object) -> str:
-    """Return ID.SECRET of a new key."""
-    async with session.post(f"{url}/v1/keys", json=new, headers=bearer(TOKEN)) as response:
-        assert response.status == 201
-        made = await response.json()
-    return f"{made['key']['id']}.{made['secret']}"
 
 
 async def test_every_route_needs_its_right(guarded, session: ClientSession) -> None:

@@ -7,7 +7,7 @@ import pytest
 import uvloop
 
 from dynafs.local.threads import sockets
-from tests.http.test_large_bodies import DATA, DECOY, LOOPS, MIB, Connection, moved, request, with_nodes
+from tests.support.native.large_bodies import DATA, DECOY, LOOPS, MIB, Connection, moved, request, with_nodes
 from tests.support.stored_files import flip
 
 __all__ = ["moved"]

@@ -8,8 +8,8 @@ from itertools import product
 
 import pytest
 
-from tests.http.raw_http import Field, ask
 from tests.support.local_cluster import shares_cluster
+from tests.support.raw_http import Field, ask
 
 MIB = 1 << 20
 DATES = {"past": formatdate(0, usegmt=True), "future": formatdate(4_000_000_000, usegmt=True)}

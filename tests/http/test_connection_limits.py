@@ -16,8 +16,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dynafs.http.connections.connection_limits import ConnectionLimits, counted_address
-from tests.http.raw_http import hang_up
 from tests.support.ports import free_port
+from tests.support.raw_http import hang_up
 from tests.support.tls_switch import TLS
 from tests.support.waiting import WAIT_S_MAX, until
 

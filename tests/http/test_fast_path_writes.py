@@ -12,29 +12,22 @@ from hypothesis import strategies as st
 
 from dynafs.http.access import audit
 from dynafs.http.fast_path.writes import parse_native_write
-from tests.http.test_fast_path_reads import HOST, KIB, LINES, TYPICAL, cut_in, next_response, parsed, responses
+from tests.support.native.fast_path import (
+    HOST,
+    KIB,
+    NAMES,
+    STARTS,
+    TYPICAL,
+    WRITE_LINES,
+    cut_in,
+    next_response,
+    parsed,
+    responses,
+    write,
+)
 
-STARTS = [
-    b"PUT /v1/files/d/%s HTTP/1.1\r\n", b"PUT /v1/files/d/%s HTTP/1.0\r\n", b"put /v1/files/d/%s HTTP/1.1\r\n",
-    b"PUT /v1/files/d/%s?w=1 HTTP/1.1\r\n", b"PUT /v1/files/%s HTTP/1.1\r\n", b"POST /v1/files/d/%s HTTP/1.1\r\n",
-    b"PUT  /v1/files/d/%s HTTP/1.1\r\n",
-]  # fmt: skip
-#: Pieces that change what is stored, or whether it is.
-WRITE_LINES = [
-    *LINES, b"Content-Type: text/x-own\r\n", b"Content-Type: a\r\nContent-Type: b\r\n", b"X-Meta-A: b\r\n",
-    b"If-None-Match: *\r\n", b"If-None-Match: a\r\n", b'If-Match: "a"\r\n', b"Content-Encoding: gzip\r\n",
-    b"Content-MD5: x\r\n", b"Idempotency-Key: k\r\n", b"X-Amz-Copy-Source: /d/a\r\n",
-    b"Content-Range: bytes 0-1/2\r\n", b"Content-Length: +3\r\n",
-]  # fmt: skip
-NAMES = [b"a", b"a/b.txt", b"sm%61ll", b"%ff", b"%00", b"a%2Fb", b"%zz", b"", b"x" * 1100]
 #: Stamps and times, which are never the same twice.
 _STAMP = re.compile(rb"[0-9a-f]{16}-n1|Last-Modified: .*")
-
-
-def write(start: bytes, name: bytes, lines: list[bytes], body: bytes, length: int | None = None) -> bytes:
-    """Return a request. length: announced, if it is not that of the body."""
-    size = b"Content-Length: %d\r\n" % (len(body) if length is None else length)
-    return start % name + b"".join(lines) + size + b"\r\n" + body
 
 
 requests = st.builds(

@@ -13,8 +13,8 @@ from blake3 import blake3
 from yarl import URL
 
 from dynafs.objects.contents.download import Download
-from tests.http.raw_http import ask
 from tests.support.local_cluster import LocalCluster, shares_cluster
+from tests.support.raw_http import ask
 from tests.support.waiting import until_equal
 
 pytestmark = pytest.mark.everyday

@@ -6,18 +6,12 @@ from collections import Counter
 import pytest
 
 from dynafs.core.access import AccessKey
-from dynafs.core.causality import Stamp
-from dynafs.core.files import FileName, Record, Version, VersionKind
-from dynafs.core.wire.records import encode_record
+from dynafs.core.files import FileName
 from tests.support.ports import free_port
+from tests.support.storage.contents import record
 from tools.bench.calls import SIGNER, Profiler
 
 ROWS = 1000
-
-
-def record(number):
-    stamp = Stamp((1_700_000_000_000 + number) << 16, "other")
-    return encode_record(Record.of({}, [Version(stamp, VersionKind.FILE, size_bytes=1, etag="e", inline=b"x")]))
 
 
 @pytest.mark.parametrize("consistency", ["strong", "available"])

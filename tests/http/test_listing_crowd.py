@@ -14,10 +14,9 @@ from dynafs.core.files import FileName
 from dynafs.errors import Overloaded
 from dynafs.local.threads.pool import OWNER
 from dynafs.objects.catalog.listing_slots import SLOTS, ListingSlots
-from tests.http.s3.conftest import TOKEN
-from tests.http.s3.test_both_paths import Node, request
-from tests.http.s3.test_fair_shares import send
-from tests.http.test_listing_cost import record
+from tests.support.s3.both_paths import Node, request, send
+from tests.support.s3.servers import TOKEN
+from tests.support.storage.contents import record
 from tests.support.waiting import until
 from tools.bench.calls import Profiler
 

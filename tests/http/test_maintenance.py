@@ -9,8 +9,8 @@ from dynafs.core.wire.handshake import WIRE_VERSION
 from dynafs.core.wire.messages.operations import ConfirmDate
 from dynafs.errors import PeerOutdated
 from dynafs.node import Node
-from tests.cluster.membership.test_introduction import newcomer
 from tests.support.local_cluster import LocalCluster
+from tests.support.operating.new_nodes import newcomer
 from tests.support.waiting import until, until_equal
 
 

@@ -2,8 +2,7 @@
 
 import asyncio
 import socket
-import ssl
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from types import SimpleNamespace
 
 import pytest
@@ -13,16 +12,10 @@ from dynafs.http.connections.tls import handshake
 from dynafs.local.threads.sockets import arrived_bytes
 from dynafs.sim.environment.loop import run_virtually
 from tests.support.local_cluster import LocalCluster
+from tests.support.native.idle_clients import client_hello
 from tests.support.waiting import WAIT_S_MAX
 
 CROWD = 200
-
-
-def client_hello():
-    outgoing = ssl.MemoryBIO()
-    with suppress(ssl.SSLWantReadError):
-        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_bio(ssl.MemoryBIO(), outgoing, server_hostname="a").do_handshake()
-    return outgoing.read()
 
 
 def test_a_handshake_overtakes_those_of_another_address(tmp_path, monkeypatch):

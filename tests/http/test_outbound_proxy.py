@@ -10,7 +10,7 @@ from dynafs.client import DynafsClient
 from dynafs.config import OutboundSettings
 from dynafs.errors import ConfigError
 from dynafs.http.outbound import proxy_for
-from tests.http.oidc.site import browser_at
+from tests.support.oidc.site import browser_at
 from tests.support.stream_server import listening
 
 pytestmark = pytest.mark.everyday

@@ -7,7 +7,7 @@ from dynafs.api.headers import OWNERS
 from dynafs.core.files import FileName
 from dynafs.core.ring import file_hash, partition_of
 from dynafs.http.native.operating.owners import is_for_client
-from tests.conftest import LocalCluster
+from tests.support.local_cluster import LocalCluster
 
 LARGE = bytes(200_000)
 

@@ -7,9 +7,9 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.http.s3.conftest import SINGLE
 from tests.support.encryption import ENCRYPTION, turn_encryption_on
 from tests.support.file_requests import get, put
+from tests.support.s3.servers import SINGLE
 from tests.support.waiting import WAIT_S_MAX, until
 from tools.bench.shared.crowd_turns import socket_bytes
 

@@ -10,7 +10,7 @@ from dynafs.api.buckets import NewBucket
 from dynafs.client import DynafsClient
 from dynafs.core.files.quota import Quota
 from dynafs.errors import ServerRefused
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.local_cluster import LocalCluster, shares_cluster
 from tests.support.waiting import until_equal
 

@@ -7,8 +7,8 @@ from hypothesis import strategies as st
 
 from dynafs.http.access import rate_limits
 from dynafs.http.access.rate_limits import BURST_S, Rate
-from tests.http.clocks import stop_clock
-from tests.http.test_callers import TOKEN, bearer, make_key
+from tests.support.controlled_clocks import stop_clock
+from tests.support.native.access import TOKEN, bearer, make_key
 
 
 @pytest.fixture

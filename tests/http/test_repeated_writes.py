@@ -12,7 +12,7 @@ from dynafs.cluster.jobs.job import Job
 from dynafs.config.time_limits import LONG_AGO_S
 from dynafs.errors import WriteQuorumLost
 from dynafs.objects.contents.outcomes import KEPT_S
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.clocks import let_time_pass
 from tests.support.waiting import until
 

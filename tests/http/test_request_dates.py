@@ -6,7 +6,7 @@ import time
 
 from dynafs.client import DynafsClient
 from dynafs.http.connections import tcp_state
-from tests.http.s3.conftest import SINGLE
+from tests.support.s3.servers import SINGLE
 
 
 async def test_pause_dates_a_connection_if_the_kernel_has_no_times(make_cluster, monkeypatch):

@@ -15,11 +15,10 @@ from dynafs.errors import BodyIncomplete, BodyTooSlow
 from dynafs.http.connections import connection_limits
 from dynafs.http.connections.pace import Pace
 from dynafs.sim.environment.loop import run_virtually
-from tests.http.raw_http import hang_up
-from tests.http.s3.conftest import SINGLE
-from tests.http.test_new_connections import client_hello
-from tests.http.test_slow_clients import open_from
 from tests.support.file_requests import put
+from tests.support.native.idle_clients import client_hello, open_from
+from tests.support.raw_http import hang_up
+from tests.support.s3.servers import SINGLE
 from tests.support.waiting import WAIT_S_MAX, until, until_equal
 
 MIB = 1 << 20

@@ -14,27 +14,17 @@ from dynafs.config import HttpSettings
 from dynafs.errors import BodyIncomplete, BodyTooSlow
 from dynafs.http.connections.pace import Pace
 from dynafs.sim.environment.loop import run_virtually
-from tests.http.raw_http import hang_up
+from tests.support.native.idle_clients import MIB, open_from
+from tests.support.raw_http import hang_up
 from tests.support.tls_switch import TLS
 from tests.support.waiting import WAIT_S_MAX, until
 
-MIB = 1 << 20
 #: Slow clients are cut off only to make room for others.
 PATIENT = {"body_rate_window_s": 600.0, "body_stall_timeout_s": 600.0}
 FORM_HEAD = (
     b"POST /v1/files/d HTTP/1.1\r\nHost: localhost\r\nContent-Type: multipart/form-data; boundary=b\r\n"
     b"Content-Length: 100000000\r\n\r\n--b\r\nContent-Disposition: form-data; name=f; filename=f\r\n\r\n"
 )
-
-
-async def open_from(address: str, port: int, data: bytes, limit: int = MIB):
-    """Connect from a loopback address, send bytes, and read nothing."""
-    reader, writer = await asyncio.open_connection(
-        "127.0.0.1", port, local_addr=(address, 0), limit=limit, ssl=TLS.context
-    )
-    writer.write(data)
-    await writer.drain()
-    return reader, writer
 
 
 async def trickle(writer: asyncio.StreamWriter) -> None:

@@ -8,7 +8,7 @@ from http.client import HTTPResponse
 
 from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.client import DynafsClient
-from tests.http.s3.conftest import SINGLE
+from tests.support.s3.servers import SINGLE
 from tests.support.waiting import WAIT_S_MAX
 
 SIZE_BYTES = 8 << 20

@@ -17,8 +17,8 @@ from dynafs.cli.nodes.dev_certificate import CertificateFiles, prepare_certifica
 from dynafs.errors import ConfigError
 from dynafs.http.connections.certificate import LOOK_INTERVAL_S, ServerCertificate
 from dynafs.local.threads.sockets import arrived_bytes
-from tests.http.clocks import skip_ahead
-from tests.http.test_new_connections import client_hello
+from tests.support.controlled_clocks import skip_ahead
+from tests.support.native.idle_clients import client_hello
 from tests.support.ports import free_port
 from tests.support.waiting import WAIT_S_MAX, until
 

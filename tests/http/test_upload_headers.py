@@ -20,8 +20,8 @@ from dynafs.errors import NotSupported, RequestInvalid
 from dynafs.http.fields import check_single, check_write_fields
 from dynafs.http.responses import version_headers
 from dynafs.http.upload_headers import metadata_of
-from tests.http.raw_http import Field, ask
 from tests.support.local_cluster import shares_cluster
+from tests.support.raw_http import Field, ask
 
 KEPT = {
     "Content-Encoding": "gzip",

@@ -16,12 +16,12 @@ from dynafs.core.ring.fragments import fragment_id
 from dynafs.core.wire.segments import chunk_id_of
 from dynafs.http.connections import reading_watch
 from dynafs.objects.contents.files import FileReader
-from tests.http.test_listing_cost import record
 from tests.support.coding import pieces, turn_code_on
 from tests.support.compression import text
 from tests.support.encryption import ENCRYPTION, turn_encryption_on
 from tests.support.file_requests import get, put
 from tests.support.planted_faults import read_wrong_parity
+from tests.support.storage.contents import record
 from tests.support.tls_switch import TLS
 from tests.support.waiting import WAIT_S_MAX, until, until_equal
 

@@ -6,8 +6,8 @@ from itertools import count
 import pytest
 import pytest_asyncio
 
-from tests.http.s3.conftest import SECRET
-from tests.mirror.sites import site
+from tests.support.mirror.sites import site
+from tests.support.s3.servers import SECRET
 
 _numbers = count()
 

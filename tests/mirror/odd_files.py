@@ -13,9 +13,9 @@ from typing import NamedTuple
 from urllib.parse import quote, urlencode
 
 from dynafs.core.files.version import HEADER_FIELDS
-from tests.cli.in_process import dynafs
-from tests.http.raw_http import ask
-from tests.http.s3.raw_requests import Raw, signed
+from tests.support.cli.in_process import dynafs
+from tests.support.raw_http import ask
+from tests.support.s3.raw_requests import Raw, signed
 
 ASCII = "".join(map(chr, range(0x20, 0x7F)))
 #: Several scripts, spaces, format characters, and what XML cannot hold. "à" and "…" end in bytes that are spaces in

@@ -1,6 +1,6 @@
 """What the reports of a mirror say."""
 
-from tests.mirror.sites import changes, mirror
+from tests.support.mirror.sites import changes, mirror
 
 
 def errors(report):

@@ -7,8 +7,8 @@ import pytest
 from aiohttp import web
 
 from tests.mirror.reports import errors, later_passes, named
-from tests.mirror.sites import MIB, changes, link, mirror
 from tests.support.local_cluster import shares_cluster
+from tests.support.mirror.sites import MIB, changes, link, mirror
 
 pytestmark = shares_cluster
 

@@ -1,32 +1,20 @@
 """`dynafs mirror` between real nodes."""
 
 import gzip
-import json
 import shutil
 import sys
-from datetime import UTC, datetime, timedelta
 
 import pytest
 
 from dynafs.client import DynafsClient
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import SECRET
-from tests.mirror.sites import MIB, changes, mirror, site
+from tests.support.cli.in_process import dynafs
+from tests.support.mirror.settings import DEFAULT_LOCK, EXPIRY, TAGS, TOMORROW, policy
+from tests.support.mirror.sites import MIB, changes, mirror, site
+from tests.support.s3.servers import SECRET
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 ODD_KEYS = ("folder/", "a b+c%20&?#=", "é/😀", "a//b", "/lead", "x/../y", "./z", "line\nbreak\x01", "<k> ")
-TOMORROW = datetime.now(UTC).replace(microsecond=0) + timedelta(days=1)
-DEFAULT_LOCK = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 3}}}
-EXPIRY = {
-    "Rules": [{"ID": "r", "Status": "Enabled", "Filter": {}, "NoncurrentVersionExpiration": {"NoncurrentDays": 9}}]
-}
-TAGS = {"TagSet": [{"Key": "team", "Value": "a"}]}
-
-
-def policy(bucket, effect="Allow", action="s3:GetObject"):
-    statement = {"Effect": effect, "Principal": "*", "Action": action, "Resource": f"arn:aws:s3:::{bucket}/*"}
-    return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
 
 
 async def fill(store):

@@ -3,7 +3,7 @@
 import pytest
 from aiohttp import web
 
-from tests.mirror.sites import link, mirror
+from tests.support.mirror.sites import link, mirror
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

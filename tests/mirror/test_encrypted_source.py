@@ -2,9 +2,9 @@
 
 from dynafs.client import DynafsClient
 from tests.mirror.reports import errors, later_passes, named
-from tests.mirror.sites import MIB, mirror
 from tests.support.encrypted_files import CUSTOMER_KEY, WITH_KEY, turn_on
 from tests.support.local_cluster import shares_cluster
+from tests.support.mirror.sites import MIB, mirror
 
 
 @shares_cluster

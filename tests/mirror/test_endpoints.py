@@ -9,12 +9,12 @@ from aiohttp import web
 from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.client import DynafsClient
 from dynafs.mirror.s3.endpoint import Endpoint
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import SECRET
-from tests.mirror.sites import changes, link, mirror, site
-from tests.mirror.test_command import policy
+from tests.support.cli.in_process import dynafs
 from tests.support.local_cluster import shares_cluster
+from tests.support.mirror.settings import policy
+from tests.support.mirror.sites import changes, link, mirror, site
 from tests.support.ports import free_port
+from tests.support.s3.servers import SECRET
 
 pytestmark = shares_cluster
 

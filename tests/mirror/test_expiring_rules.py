@@ -5,10 +5,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.mirror.sites import changes, link, mirror
-from tests.mirror.test_protection import has_no_lifecycle
-from tests.mirror.test_settings import notes
 from tests.support.local_cluster import shares_cluster
+from tests.support.mirror.settings import has_no_lifecycle, notes
+from tests.support.mirror.sites import changes, link, mirror
 
 pytestmark = shares_cluster
 

@@ -9,9 +9,9 @@ from itertools import count
 import pytest
 from aiohttp import ClientSession, web
 
-from tests.http.s3.conftest import SECRET
-from tests.mirror.sites import MIB, Site, changes, link, mirror
+from tests.support.mirror.sites import MIB, Site, changes, link, mirror
 from tests.support.ports import free_port
+from tests.support.s3.servers import SECRET
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

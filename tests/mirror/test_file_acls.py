@@ -5,25 +5,15 @@ from functools import partial
 import pytest
 from aiohttp import web
 
-from tests.mirror.sites import MIB, changes, link, mirror
-from tests.mirror.test_command import policy
-from tests.mirror.test_protection import anonymous
-from tests.mirror.test_settings import notes
 from tests.support.local_cluster import shares_cluster
+from tests.support.mirror.settings import notes, policy
+from tests.support.mirror.sites import MIB, changes, link, mirror
+from tests.support.mirror.visibility import after_the_listing, anonymous, services, with_acls
 from tests.support.public_sites import deny, set_policy
 
 pytestmark = shares_cluster
 
 KEYS = ("private", "public-read", "plain")
-
-
-def services(store):
-    return store.server.cluster.nodes["n1"].services
-
-
-async def with_acls(store, bucket, mode="on", **options):
-    await store.create(bucket, **options)
-    await services(store).file_acls.set(bucket, mode)
 
 
 async def fill(store, bucket, **options):
@@ -108,18 +98,6 @@ async def test_neither_a_backup_in_minio_nor_its_restore_is_public(here, there, 
     await here.s3.delete_bucket_policy(Bucket=name)
     assert changes(await mirror(f"minio:{name}", "here:")) == {}
     assert await readable(here, name) == ["public-read"]
-
-
-def after_the_listing(pending):
-    """Return an interceptor that runs a pending action when a pass has listed the source."""
-
-    async def intercept(request, forward):
-        response = await forward()
-        if "metadata" in request.query and pending:
-            await pending.pop()()
-        return response
-
-    return intercept
 
 
 @pytest.mark.parametrize("mode", ["on", "off"])

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.mirror.odd_files import Bucket
-from tests.mirror.sites import mirror
+from tests.support.mirror.sites import mirror
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

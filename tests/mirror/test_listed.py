@@ -5,9 +5,9 @@ import re
 import pytest
 
 from tests.mirror.reports import errors, later_passes, named
-from tests.mirror.sites import link, mirror
-from tests.mirror.test_command import EXPIRY
 from tests.support.local_cluster import shares_cluster
+from tests.support.mirror.settings import EXPIRY
+from tests.support.mirror.sites import link, mirror
 
 pytestmark = shares_cluster
 

@@ -5,10 +5,9 @@ from datetime import timedelta
 import pytest
 
 from tests.mirror.reports import later_passes, named
-from tests.mirror.sites import MIB, changes, mirror
-from tests.mirror.test_command import DEFAULT_LOCK, TOMORROW
-from tests.mirror.test_settings import retention
 from tests.support.local_cluster import shares_cluster
+from tests.support.mirror.settings import DEFAULT_LOCK, TOMORROW, retention
+from tests.support.mirror.sites import MIB, changes, mirror
 from tests.support.other_stores import KMS_KEY
 
 pytestmark = shares_cluster

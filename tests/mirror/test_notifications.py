@@ -6,12 +6,12 @@ from aiohttp import web
 
 from dynafs.client import DynafsClient
 from dynafs.core.access import AccessKey
-from tests.http.s3.conftest import SECRET
-from tests.mirror.sites import changes, link, mirror
-from tests.mirror.test_settings import notes
-from tests.suites.contract.receiver import receiver
+from tests.support.contract.receiver import receiver
 from tests.support.local_cluster import shares_cluster
+from tests.support.mirror.settings import notes
+from tests.support.mirror.sites import changes, link, mirror
 from tests.support.other_stores import minio_with_webhook
+from tests.support.s3.servers import SECRET
 from tests.support.waiting import until
 
 pytestmark = shares_cluster

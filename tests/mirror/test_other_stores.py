@@ -6,12 +6,21 @@ import json
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.http.s3.conftest import SECRET
-from tests.mirror.sites import changes, link, mirror, site
-from tests.mirror.test_command import TAGS, policy
-from tests.mirror.test_settings import CORS, counting_writes, encryption, notes, rule, rules_of, set_rules
 from tests.support.local_cluster import shares_cluster
+from tests.support.mirror.settings import (
+    CORS,
+    TAGS,
+    counting_writes,
+    encryption,
+    notes,
+    policy,
+    rule,
+    rules_of,
+    set_rules,
+)
+from tests.support.mirror.sites import changes, link, mirror, site
 from tests.support.other_stores import KMS_KEY
+from tests.support.s3.servers import SECRET
 
 pytestmark = shares_cluster
 

@@ -4,10 +4,10 @@ import pytest
 from aiohttp import web
 
 from dynafs.cli.terminal import err
-from tests.cli.in_process import dynafs
-from tests.mirror.sites import changes, link, mirror
-from tests.mirror.test_settings import AES, notes
+from tests.support.cli.in_process import dynafs
 from tests.support.local_cluster import shares_cluster
+from tests.support.mirror.settings import AES, notes
+from tests.support.mirror.sites import changes, link, mirror
 
 pytestmark = shares_cluster
 

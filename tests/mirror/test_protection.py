@@ -3,25 +3,16 @@
 import pytest
 from aiohttp import web
 
-from tests.http.s3.conftest import refusal
-from tests.http.s3.raw_requests import Raw
-from tests.mirror.sites import changes, link, mirror
-from tests.mirror.test_command import EXPIRY, policy
+from tests.support.mirror.settings import EXPIRY, has_no_lifecycle, policy
+from tests.support.mirror.sites import changes, link, mirror
+from tests.support.mirror.visibility import anonymous
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
-
-
-async def anonymous(store, path):
-    return (await Raw.of("GET", f"{store.url}/{path}").send(store.url)).status
 
 
 async def expire(store, bucket, **rule):
     rules = {"Rules": [EXPIRY["Rules"][0] | rule]}
     await store.s3.put_bucket_lifecycle_configuration(Bucket=bucket, LifecycleConfiguration=rules)
-
-
-async def has_no_lifecycle(store, bucket):
-    return (await refusal(store.s3.get_bucket_lifecycle_configuration(Bucket=bucket)))[1] == 404
 
 
 async def mirror_without(refused, there, bucket):

@@ -11,13 +11,12 @@ import pytest
 from aiohttp import web
 from botocore.exceptions import ClientError
 
-from tests.cli.in_process import dynafs
-from tests.http.s3.raw_requests import Raw
-from tests.mirror.sites import link, mirror
-from tests.mirror.test_file_acls import services
-from tests.mirror.test_visitors import close
+from tests.support.cli.in_process import dynafs
 from tests.support.local_cluster import shares_cluster
+from tests.support.mirror.sites import link, mirror
+from tests.support.mirror.visibility import close, services
 from tests.support.public_sites import allow, deny, obey, opened, operate, set_policy, when
+from tests.support.s3.raw_requests import Raw
 
 pytestmark = shares_cluster
 

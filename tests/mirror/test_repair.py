@@ -5,7 +5,7 @@ import os
 import pytest
 
 from tests.mirror.reports import named
-from tests.mirror.sites import changes, mirror
+from tests.support.mirror.sites import changes, mirror
 from tests.support.stored_files import flip
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

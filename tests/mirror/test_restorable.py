@@ -8,9 +8,9 @@ import pytest
 from aiohttp import web
 
 from tests.mirror.reports import errors, later_passes, named
-from tests.mirror.sites import changes, link, mirror
-from tests.mirror.test_command import TAGS, TOMORROW
 from tests.support.local_cluster import shares_cluster
+from tests.support.mirror.settings import TAGS, TOMORROW
+from tests.support.mirror.sites import changes, link, mirror
 
 pytestmark = shares_cluster
 

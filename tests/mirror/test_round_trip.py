@@ -9,7 +9,7 @@ import pytest
 
 from dynafs.core.files.version import HEADER_FIELDS
 from tests.mirror.odd_files import PATHS, WAYS, Bucket, File, put_tags, random_path, random_tags
-from tests.mirror.sites import changes, mirror
+from tests.support.mirror.sites import changes, mirror
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

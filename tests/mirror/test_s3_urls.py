@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.cli.in_process import dynafs
-from tests.mirror.sites import mirror
+from tests.support.cli.in_process import dynafs
+from tests.support.mirror.sites import mirror
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from tests.cli.in_process import dynafs
-from tests.mirror.sites import mirror
-from tests.mirror.test_settings import notes
+from tests.support.cli.in_process import dynafs
 from tests.support.local_cluster import shares_cluster
+from tests.support.mirror.settings import notes
+from tests.support.mirror.sites import mirror
 
 pytestmark = shares_cluster
 

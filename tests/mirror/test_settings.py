@@ -2,53 +2,37 @@
 
 import json
 import re
-from contextlib import asynccontextmanager
 
 import pytest
 from aiohttp import web
 
 from dynafs.core.files.lifecycle import RULES_MAX
 from dynafs.mirror.ledger import Ledger
-from tests.http.s3.conftest import refusal
-from tests.mirror.sites import changes, link, mirror
-from tests.mirror.test_command import DEFAULT_LOCK, EXPIRY, TAGS, policy
-from tests.mirror.test_protection import anonymous, has_no_lifecycle
 from tests.support.local_cluster import shares_cluster
+from tests.support.mirror.settings import (
+    AES,
+    CORS,
+    DEFAULT_LOCK,
+    EXPIRY,
+    TAGS,
+    block,
+    counting_writes,
+    has_no_lifecycle,
+    notes,
+    policy,
+    publish,
+    retention,
+    rule,
+    rules_of,
+    set_rules,
+)
+from tests.support.mirror.sites import changes, link, mirror
+from tests.support.mirror.visibility import anonymous
+from tests.support.s3.servers import refusal
 
 pytestmark = shares_cluster
 
-CORS = {"CORSRules": [{"AllowedOrigins": ["*"], "AllowedMethods": ["GET"], "MaxAgeSeconds": 5}]}
 ALL_BLOCKED = dict.fromkeys(("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets"), True)
-AES = b"<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>AES256"
-AES += b"</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>"
-
-
-def notes(report):
-    return "\n".join(sorted(note["text"] for note in report["notes"]))
-
-
-def rule(name, **more):
-    return {"ID": name, "Status": "Enabled", "Filter": {"Prefix": f"{name}/"}, "Expiration": {"Days": 3}} | more
-
-
-def encryption(algorithm, **more):
-    return {"Rules": [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": algorithm, **more}}]}
-
-
-def retention(mode, **period):
-    return {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": mode, **period}}}
-
-
-async def set_rules(store, bucket, *rules):
-    await store.s3.put_bucket_lifecycle_configuration(Bucket=bucket, LifecycleConfiguration={"Rules": list(rules)})
-
-
-async def rules_of(store, bucket):
-    return (await store.s3.get_bucket_lifecycle_configuration(Bucket=bucket))["Rules"]
-
-
-async def block(store, bucket, switches):
-    await store.s3.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration=switches)
 
 
 async def like_amazon(store, bucket, *, exists=False):
@@ -57,26 +41,6 @@ async def like_amazon(store, bucket, *, exists=False):
     await block(store, bucket, ALL_BLOCKED)
     controls = {"Rules": [{"ObjectOwnership": "BucketOwnerEnforced"}]}
     await store.s3.put_bucket_ownership_controls(Bucket=bucket, OwnershipControls=controls)
-
-
-async def publish(store, bucket, way):
-    if way == "acl":
-        await store.s3.put_bucket_acl(Bucket=bucket, ACL="public-read")
-    else:
-        await store.s3.put_bucket_policy(Bucket=bucket, Policy=policy(bucket))
-
-
-@asynccontextmanager
-async def counting_writes(store):
-    writes = []
-
-    async def count(request, forward):
-        if request.method not in ("GET", "HEAD"):
-            writes.append(request.raw_path)
-        return await forward()
-
-    async with link(store, count) as url:
-        yield url, writes
 
 
 def showing(store, subresource, edit):

@@ -7,8 +7,8 @@ from contextlib import asynccontextmanager
 import pytest
 from aiohttp import web
 
-from tests.mirror.sites import changes, link, mirror
 from tests.support.local_cluster import shares_cluster
+from tests.support.mirror.sites import changes, link, mirror
 from tests.support.public_sites import allow, deny, named, obey, opened, operate, set_policy, when
 from tests.support.releases import release, run_released
 from tests.support.websites import DOCUMENTS

@@ -7,12 +7,10 @@ from contextlib import asynccontextmanager
 import pytest
 from aiohttp import web
 
-from dynafs.objects.gateway.public import PublicGateway
-from tests.mirror.sites import changes, link, mirror
-from tests.mirror.test_file_acls import after_the_listing, services, with_acls
-from tests.mirror.test_protection import anonymous
-from tests.mirror.test_settings import block, notes, publish
 from tests.support.local_cluster import shares_cluster
+from tests.support.mirror.settings import block, notes, publish
+from tests.support.mirror.sites import changes, link, mirror
+from tests.support.mirror.visibility import after_the_listing, anonymous, close, services, with_acls
 from tests.support.public_sites import allow, deny, set_policy
 
 pytestmark = shares_cluster
@@ -22,11 +20,6 @@ both_ways = pytest.mark.parametrize("way", ["policy", "acl"])
 async def effects(store, bucket):
     text = (await store.s3.get_bucket_policy(Bucket=bucket))["Policy"]
     return [one["Effect"] for one in json.loads(text)["Statement"]]
-
-
-async def close(store, bucket):
-    node = services(store)
-    await PublicGateway(node.access_keys, node.bucket_settings, node.gateway, node.clock).close(bucket)
 
 
 @asynccontextmanager

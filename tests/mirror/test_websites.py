@@ -5,10 +5,10 @@ from aiohttp import web
 from botocore.exceptions import ClientError
 
 from dynafs.mirror.s3 import attributes
-from tests.http.s3.conftest import refusal
-from tests.mirror.sites import changes, link, mirror
-from tests.mirror.test_settings import notes
 from tests.support.local_cluster import shares_cluster
+from tests.support.mirror.settings import notes
+from tests.support.mirror.sites import changes, link, mirror
+from tests.support.s3.servers import refusal
 from tests.support.websites import DOCUMENTS
 
 pytestmark = shares_cluster

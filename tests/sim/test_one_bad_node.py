@@ -9,7 +9,7 @@ from dynafs.core.files import BucketPolicy, FileName
 from dynafs.errors import NotFound, WriteQuorumLost
 from dynafs.objects.gateway import BodyInfo, QuorumOverride, Write
 from dynafs.sim.client import pieces_of
-from tests.sim.test_round_trips import PATHS, delete, listed, on_three_nodes, prepare, put, seconds
+from tests.support.simulated.round_trips import PATHS, delete, listed, on_three_nodes, prepare, put, seconds
 
 
 def hang(cluster, node):

@@ -1,7 +1,8 @@
 """Support code for tests in several directories and for tools/: ports, clusters, a proxy, pairs of nodes, disks.
 
 Import it as `tests.support`, from everywhere: under a second name its modules would exist twice, each with its own
-state.
+state. Helpers for one subject are in its folder, such as `s3` or `recovery`. Nothing is imported from a test module or
+a `conftest.py`: what a second module needs moves here.
 
 Starting things costs more than most tests do, so:
 

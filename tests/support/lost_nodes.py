@@ -7,7 +7,7 @@ import re
 import aiohttp
 
 from dynafs.cli.nodes.dev_settings import prepare_newcomer
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.stored_files import WAIT_S_MAX, read_back, ring_check
 
 #: Settings that shorten the waits after a lost disk.

@@ -6,7 +6,7 @@ import shlex
 
 from aiohttp import ClientSession, TCPConnector
 
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 
 
 def allow(*paths, action="s3:GetObject"):

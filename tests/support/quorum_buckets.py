@@ -2,7 +2,7 @@
 
 from aiohttp import ClientSession
 
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.waiting import until
 
 #: Enough that each of four nodes owns some. Every third is too large for its record.

@@ -4,7 +4,7 @@ import asyncio
 from contextlib import asynccontextmanager, suppress
 
 from dynafs.client import DynafsClient
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.commands import PIPE, STDOUT, start_command
 from tests.support.processes import PatientCluster
 

@@ -34,3 +34,10 @@ async def _poll(read, accepts, wanted, within_s):
         assert waited_s < within_s, f"waited {within_s} s for {wanted}; the last result was {found!r}"
         pause_s = min(PAUSE_LOOKS * (time.monotonic() - asked_s), PAUSE_SHARE * waited_s, PAUSE_S_MAX)
         await asyncio.sleep(max(pause_s, PAUSE_S_MIN))
+
+
+async def first(updates, accepts):
+    async with asyncio.timeout(WAIT_S_MAX):
+        while not accepts(update := await anext(updates)):
+            pass
+    return update

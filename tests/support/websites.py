@@ -9,10 +9,10 @@ from yarl import URL
 
 from dynafs.api.spec import BucketSpec, Spec
 from dynafs.client import DynafsClient
-from tests.http.s3.conftest import SINGLE, TOKEN, S3Cluster
 from tests.support.encryption import ENCRYPTION
 from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port
+from tests.support.s3.servers import SINGLE, TOKEN, S3Cluster
 
 #: Browsers map all names below localhost to loopback.
 DOMAIN, CONSOLE = "sites.localhost", "console.store.localhost"

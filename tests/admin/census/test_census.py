@@ -16,29 +16,13 @@ from dynafs.cli.operating.census import take_census
 from dynafs.client import DynafsClient
 from dynafs.core.files.version import Record
 from dynafs.core.wire.records import decode_record
+from tests.support.operating.census import census
 from tests.support.returning_nodes import until_records_agree
 from tests.support.waiting import until
 
 WRITERS = 4
 CENSUSES = 5
 LARGE_SIZE_BYTES = 100_000
-
-
-async def census(session: ClientSession, url: str) -> dict[str, object]:
-    """Take a census and return its report."""
-    number = 0
-    async with session.get(f"{url}/v1/census") as response:
-        if response.status == 200:
-            number = (await response.json())["number"]
-    async with session.post(f"{url}/v1/jobs/census/start") as response:
-        assert response.status == 202
-    async with asyncio.timeout(60):
-        while True:
-            async with session.get(f"{url}/v1/census") as response:
-                report = await response.json()
-            if response.status == 200 and report["number"] > number:
-                return report
-            await asyncio.sleep(0.05)
 
 
 @asynccontextmanager

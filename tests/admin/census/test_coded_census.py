@@ -23,7 +23,7 @@ from dynafs.core.wire.messages.chunks import StatChunks
 from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import StoreError
 from dynafs.local.observe import metrics
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.coding import change_ring, convert, turn_code_off, turn_code_on
 from tests.support.stored_files import flip, store
 from tests.support.waiting import until

@@ -14,7 +14,6 @@ from dynafs.core.files import FileName
 from dynafs.objects.contents.chunker import BodyInfo
 from dynafs.objects.contents.file_keys import Encryption
 from dynafs.objects.gateway import Write
-from tests.admin.ring_changes.test_ring_recovery import add_node
 from tests.support import coding
 from tests.support.encryption import (
     ENCRYPTION,
@@ -25,14 +24,13 @@ from tests.support.encryption import (
     turn_encryption_on,
 )
 from tests.support.lost_nodes import request, run, wait_for
+from tests.support.operating.master_keys import BOTH, CUSTOMER_KEY, MARKER, NEW, NEW_KEY, put, restart, status
+from tests.support.operating.new_nodes import add_node
 from tests.support.returning_nodes import PATIENT, shorten_wait_after_loss, until_records_agree
 from tests.support.stored_files import read_back, store
 from tests.support.waiting import until, until_equal
 
-MARKER, NEW_KEY, CUSTOMER_KEY = (random.Random(seed).randbytes(32) for seed in (1, 2, 3))
 FILES = {"small": MARKER, "large": MARKER + random.Random(4).randbytes(700_000)}
-NEW = {"encryption": {"master_key": NEW_KEY.hex()}}
-BOTH = {"encryption": {"master_key": NEW_KEY.hex(), "master_key_previous": MASTER_KEY}}
 
 
 async def store_both_kinds(cluster):
@@ -68,22 +66,9 @@ async def assert_disks_reveal_nothing(cluster):
             assert not any(secret in data for secret in secrets), path
 
 
-async def restart(cluster, *names, **changes):
-    await cluster.stop(*names)
-    await cluster.start(*names, **changes)
-
-
-async def status(cluster, at="n1"):
-    return json.loads(await run(cluster, "encryption status --json", at))
-
-
 async def key_problems(cluster):
     problems = json.loads((await request(cluster, "n1", "/v1/status"))[1])["problems"]
     return " ".join(one["text"] for one in problems if "key" in one["text"] or "encrypt" in one["text"])
-
-
-async def put(cluster, at, path="demo/f", data=MARKER):
-    return (await request(cluster, at, f"/v1/files/{path}", "PUT", data=data))[0]
 
 
 async def test_on_needs_a_saved_key_and_every_member_and_status_reports_bad_keys(make_cluster, saved, monkeypatch):

@@ -12,9 +12,6 @@ from dynafs.config.master_key import key_fingerprint
 from dynafs.config.time_limits import TimeLimits
 from dynafs.core.ring.merge import merged
 from dynafs.core.wire import features
-from tests.admin.encryption.test_encryption_keys import BOTH, NEW, NEW_KEY, put, restart, status
-from tests.suites.recovery.test_export import export, files_in
-from tests.suites.recovery.test_kept_keys import learn_from_earlier_release, wrapped_by
 from tests.support.encryption import (
     ENCRYPTION,
     KEYLESS,
@@ -23,6 +20,9 @@ from tests.support.encryption import (
     turn_encryption_on,
 )
 from tests.support.lost_nodes import request, run, wait_for
+from tests.support.operating.master_keys import BOTH, NEW, NEW_KEY, put, restart, status
+from tests.support.recovery.exports import export, files_in
+from tests.support.recovery.store_keys import learn_from_earlier_release, wrapped_by
 from tests.support.returning_nodes import PATIENT
 from tests.support.stored_files import read_back, store
 

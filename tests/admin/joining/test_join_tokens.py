@@ -13,7 +13,7 @@ from dynafs.core.wire.identity import Identity
 from dynafs.core.wire.join import JoinToken, NewcomerExchange
 from dynafs.errors import JoinRefused, ServerRefused
 from dynafs.local.peers.joining import redeem
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.local_cluster import SECRET, LocalCluster
 
 

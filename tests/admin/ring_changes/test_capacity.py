@@ -14,7 +14,7 @@ from dynafs.core.ring.plan import make_plan
 from dynafs.core.ring.transition import RingState
 from dynafs.core.ring.view import RingView
 from dynafs.core.wire.messages.ring import DiskSpace, DiskStatus, NodeStatus
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 
 DOWN, OLD = NodeReport(problem="peer_unreachable"), NodeReport()
 

@@ -1,8 +1,8 @@
 """`dynafs ring throttle` also limits the nodes that were not there to hear it."""
 
 from dynafs.cluster.jobs.job import UNLIMITED
-from tests.cluster.membership.test_introduction import newcomer
 from tests.support.lost_nodes import change_ring, run, wait_for
+from tests.support.operating.new_nodes import newcomer
 from tests.support.waiting import until
 
 MIB = 1 << 20

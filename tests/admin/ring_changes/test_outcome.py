@@ -7,9 +7,9 @@ import socket
 
 import pytest
 
-from tests.cluster.membership.test_introduction import newcomer
 from tests.support.local_cluster import LocalCluster
 from tests.support.lost_nodes import change_ring, request, run, trust_as_advised, wait_for
+from tests.support.operating.new_nodes import newcomer
 from tests.support.waiting import until
 
 FILES = {f"f{number}": random.Random(number).randbytes(200_000 if number % 2 else 20) for number in range(16)}

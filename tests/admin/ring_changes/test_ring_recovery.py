@@ -11,16 +11,10 @@ from dynafs.core.files import FileName
 from dynafs.core.ring import file_hash
 from dynafs.errors import PlanOutdated
 from tests.support.lost_nodes import request, run, trust_as_advised, wait_for
-from tests.support.ports import free_port
+from tests.support.operating.new_nodes import add_node
 from tests.support.returning_nodes import PATIENT, shorten_wait_after_loss, until_records_agree
 from tests.support.stored_files import flip, read_back, store
 from tests.support.versioned_world import run_with_bucket
-
-
-async def add_node(cluster, name):
-    cluster.peer_ports[name], cluster.http_ports[name] = free_port(), free_port()
-    await cluster.launch(name)
-    return f"{name}=127.0.0.1:{cluster.peer_ports[name]}"
 
 
 async def test_three_of_five_are_gone_with_the_settings_of_a_bucket(make_cluster):

@@ -3,9 +3,9 @@
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.http.s3.conftest import S3Cluster
 from tests.support.ports import free_port
 from tests.support.quorum_buckets import OBJECTS, lose, make_filled, refusals, said
+from tests.support.s3.servers import S3Cluster
 from tests.support.waiting import until
 
 

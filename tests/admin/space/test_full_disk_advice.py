@@ -13,9 +13,10 @@ import pytest
 from dynafs.client import DynafsClient
 from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import ServerRefused
-from tests.admin.space.stock import MIB, leave_upload
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.local_cluster import LocalCluster
+from tests.support.operating.stock import MIB, leave_upload
+from tests.support.recovery.full_disks import said, until_status
 from tests.support.waiting import until
 
 
@@ -48,17 +49,6 @@ async def fill(write):
         except ServerRefused:
             return
     pytest.fail("the disk never filled")
-
-
-async def said(node, *words):
-    return " ".join(" ".join((await dynafs(*words, url=node.url()))[1:]).split())
-
-
-async def until_status(node, pattern):
-    async def matches():
-        return re.search(pattern, await said(node, "status"))
-
-    await until(matches)
 
 
 async def test_abandoned_uploads_are_named_with_their_bucket(node, client):

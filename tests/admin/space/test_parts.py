@@ -10,12 +10,12 @@ import pytest
 
 from dynafs.api.buckets import NewBucket
 from dynafs.client import DynafsClient
-from tests.admin.space.stock import MIB, by_bucket, leave_upload
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.coding import turn_code_on
 from tests.support.compression import text
 from tests.support.lost_nodes import request, run
 from tests.support.managed_node import port_variables, serving
+from tests.support.operating.stock import MIB, by_bucket, leave_upload
 from tests.support.processes import ProcessCluster
 from tests.support.releases import release
 from tests.support.stored_files import compact

@@ -5,8 +5,8 @@ import os
 import pytest
 
 from dynafs.errors import StoreFailed
-from tests.admin.space.test_full_disk_advice import said, until_status
-from tests.suites.recovery.test_lost_files import put
+from tests.support.recovery.full_disks import said, until_status
+from tests.support.recovery.lost_files import put
 
 
 @pytest.fixture

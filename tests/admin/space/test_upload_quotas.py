@@ -8,8 +8,8 @@ from dynafs.api.spec import BucketSpec, Spec
 from dynafs.client import DynafsClient
 from dynafs.core.files.quota import Quota
 from dynafs.errors import ServerRefused
-from tests.admin.space.stock import leave_upload, put_part
 from tests.support.lost_nodes import request, run
+from tests.support.operating.stock import leave_upload, put_part
 
 
 @pytest.fixture

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
-from tests.cli.test_rule_slips import client, said, until_left  # noqa: F401  a fixture
+from tests.support.cli.old_objects import client, said, until_left  # noqa: F401  a fixture
 
 
 async def advised(client, part):  # noqa: F811

@@ -5,10 +5,10 @@ import shutil
 
 import pytest
 
-from tests.suites.recovery.test_accepted_losses import ALONE
-from tests.suites.recovery.test_lost_files import lost_paths, put, restart, run_job, segments, status, until_status
 from tests.support import coding
 from tests.support.lost_nodes import QUICK, run, trust_as_advised, wait_for
+from tests.support.recovery.lost_files import lost_paths, put, restart, run_job, segments, status, until_status
+from tests.support.recovery.orphans import ALONE
 from tests.support.stored_files import flip
 
 CONTENTS = os.urandom(600_000)

@@ -17,9 +17,9 @@ from dynafs.local.observe.event_risks import IN_STATUS, NO_RISK
 from dynafs.local.storage.checkpoints import CheckpointWriter
 from dynafs.local.storage.chunk_batch import ChunkBatch
 from dynafs.local.storage.posix_root import PosixRoot
-from tests.admin.status.test_next_steps import follow, texts_in
 from tests.support.local_cluster import set_data_aside
 from tests.support.lost_nodes import request, run, wait_for
+from tests.support.operating.advice import follow, texts_in
 from tests.support.ports import free_port
 from tests.support.waiting import until
 

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from tests.cluster.membership.test_introduction import newcomer
 from tests.support.lost_nodes import change_ring, run, wait_for
+from tests.support.operating.new_nodes import newcomer
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ import asyncio
 import json
 import os
 
-from tests.cli.test_terminal import on_terminal
+from tests.support.cli.terminals import on_terminal
 from tests.support.clocks import let_time_pass
 from tests.support.lost_nodes import request, run
 from tests.support.waiting import until

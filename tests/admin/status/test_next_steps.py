@@ -5,19 +5,17 @@ import json
 import re
 import shlex
 import shutil
-from pathlib import Path
 
 import typer
 
-import dynafs
 from dynafs.cli.main import app
 from dynafs.node import Node
 from tests.support.local_cluster import SECRET
 from tests.support.lost_nodes import QUICK, change_ring, request, run, wait_for
+from tests.support.operating.advice import PACKAGE, VALUE, follow, texts_in
 from tests.support.ports import free_port
 from tests.support.waiting import until
 
-PACKAGE = Path(dynafs.__file__).parent
 #: Modules that word advice for others, which make the problem.
 HELPERS = (
     "admin/status/next_step.py",
@@ -28,19 +26,6 @@ HELPERS = (
     "core/access/role_warnings.py",
 )
 AT_ONCE = {"out_after_s": 0.5, "rebuild_after_s": 0.5}
-#: Stands for every value: it is a valid name, number and path.
-VALUE = "3"
-
-
-def texts_in(node):
-    """Yield the strings of a module without its docstrings."""
-    if isinstance(node, ast.JoinedStr):
-        yield "".join(one.value if isinstance(one, ast.Constant) else VALUE for one in node.values)
-    elif isinstance(node, ast.Constant) and isinstance(node.value, str):
-        yield node.value
-    elif not (isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)):
-        for child in ast.iter_child_nodes(node):
-            yield from texts_in(child)
 
 
 def advised_commands():
@@ -74,14 +59,6 @@ def test_every_advised_command_is_complete():
 
 async def next_step(cluster, at="n1"):
     return json.loads((await request(cluster, at, "/v1/status"))[1])["next_step"]
-
-
-async def follow(cluster, advice, at):
-    """Run the commands of some advice, and agree where they ask."""
-    commands = re.findall(r"`dynafs ([^`]+)`", advice)
-    assert commands, advice
-    for line in commands:
-        await run(cluster, line + " --yes" * line.startswith("ring commit"), at)
 
 
 async def test_a_new_key_is_accepted_by_all_while_the_ring_cannot_pin_it(make_cluster):

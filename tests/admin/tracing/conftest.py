@@ -1,3 +1,3 @@
 """The cluster of the contract tests."""
 
-from tests.suites.contract.conftest import deployment  # noqa: F401
+from tests.support.contract.fixtures import deployment  # noqa: F401

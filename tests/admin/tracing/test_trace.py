@@ -11,13 +11,13 @@ from dynafs.api.operating.trace_updates import TraceQuery
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from tests.admin.tracing.traced import traced
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import TOKEN
-from tests.suites.contract.sessions import Temporary, assume, boto
-from tests.suites.contract.test_listening import client_of, status_of
+from tests.support.cli.in_process import dynafs
+from tests.support.contract.events import client_of, status_of
+from tests.support.contract.sessions import Temporary, assume, boto
 from tests.support.ports import free_port
 from tests.support.reverse_proxies import printed, running
-from tests.support.waiting import WAIT_S_MAX, until
+from tests.support.s3.servers import TOKEN
+from tests.support.waiting import first, until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -28,13 +28,6 @@ def tap_of(deployment, node="n2"):
 
 async def taps_are_off(deployment):
     await until(lambda: not any(tap_of(deployment, node).sinks for node in deployment.cluster.nodes))
-
-
-async def first(updates, accepts):
-    async with asyncio.timeout(WAIT_S_MAX):
-        while not accepts(update := await anext(updates)):
-            pass
-    return update
 
 
 async def start_trace(deployment, *arguments):

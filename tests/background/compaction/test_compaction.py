@@ -11,8 +11,8 @@ from dynafs.cluster.jobs.throttle import Throttle
 from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import StoreError
 from dynafs.system import SystemClock
-from tests.local.storage.test_failing_disk import failing_writes, until_written
 from tests.support.compression import run_compaction
+from tests.support.storage.failing_disks import failing_writes, until_written
 from tests.support.waiting import until
 
 

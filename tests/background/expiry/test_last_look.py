@@ -9,8 +9,8 @@ from dynafs.core.files import FileName
 from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.core.files.name import OUTCOMES_BUCKET
 from dynafs.core.ring import file_hash
-from tests.background.test_removal_conditions import ALONE, KEY, run
 from tests.support.overtaking import precede
+from tests.support.simulated.removals import ALONE, KEY, run
 from tests.support.versioned_world import BUCKET, run_with_bucket, with_bucket
 from tests.support.world_steps import record_of
 

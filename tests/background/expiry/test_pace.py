@@ -21,15 +21,12 @@ from dynafs.sim.client import Target
 from dynafs.sim.environment.links import LinkConditions
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.stage import until
+from tests.support.simulated.expiry import deleted, jobs, left, on_one_node, paths, set_rule, start
 from tests.support.versioned_world import Bucket
 from tools.bench.counted_cluster import with_cluster
 
 ROUND_TRIP_S = 0.05
 EXPIRE = {"expire_on": date(2020, 1, 1)}
-
-
-def paths(number, prefix=""):
-    return [f"{prefix}{one:05}" for one in range(number)]
 
 
 @pytest.fixture(autouse=True)
@@ -42,28 +39,6 @@ def on_cluster(test):
     return lambda: with_cluster(3, test, partitions=16)
 
 
-def on_one_node(test):
-    return lambda: with_cluster(1, test, partitions=16)
-
-
-def jobs(cluster, name="lifecycle"):
-    return [cluster.world.nodes[one].services.jobs[name] for one in cluster.world.running]
-
-
-def deleted(cluster, name="lifecycle"):
-    return sum(job.status.items for job in jobs(cluster, name))
-
-
-async def set_rule(cluster, bucket="demo", **fields):
-    await cluster.services.buckets.find_or_make(bucket)
-    await cluster.services.lifecycle.set(bucket, Lifecycle((LifecycleRule(id="rule", **fields),)))
-
-
-async def left(cluster, bucket="demo"):
-    services = cluster.world.nodes["n1"].services
-    return [path for path, _ in (await services.lister.page(bucket, "", "", b"", 1000, services.own_quorum)).files]
-
-
 async def cost(cluster, work):
     """Return the round trips that some work takes, and its requests."""
     network, loop = cluster.world.network, cluster.world.loop
@@ -71,13 +46,6 @@ async def cost(cluster, work):
     began_s = loop.time()
     counted = await cluster.count(work)
     return (loop.time() - began_s) / ROUND_TRIP_S, counted.requests.total()
-
-
-def start(cluster, name="lifecycle"):
-    """Start a run as the schedule does."""
-    for job in jobs(cluster, name):
-        job.resume()
-        job.run_soon()
 
 
 async def scheduled(cluster, items, name="lifecycle"):

@@ -11,8 +11,7 @@ from random import Random
 import pytest
 
 from dynafs.core.files.lifecycle import DAY_MS, Lifecycle
-from tests.background.expiry.test_pace import deleted, on_one_node
-from tests.background.expiry.test_slips import order, purge
+from tests.support.simulated.expiry import deleted, on_one_node, order, purge
 from tests.support.versioned_world import Bucket
 
 #: No prefix includes another, so each clause waits by itself.

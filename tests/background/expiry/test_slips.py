@@ -5,14 +5,12 @@ from datetime import date
 
 import pytest
 
-from dynafs.core.files.history.changes import Purge
 from dynafs.core.files.lifecycle import DAY_MS, SETTING, Lifecycle, LifecycleRule
 from dynafs.core.files.name import UPLOADS_BUCKET
 from dynafs.core.files.versioning import VersioningMode
-from dynafs.core.wire.messages.operations import ControlJob
 from dynafs.sim.scenarios.stage import until
-from tests.background.expiry.test_pace import deleted, left, on_one_node, paths, set_rule, start
-from tests.support.versioned_world import Bucket, name_of
+from tests.support.simulated.expiry import deleted, left, on_one_node, order, paths, purge, set_rule, start
+from tests.support.versioned_world import Bucket
 
 
 async def deleted_after(cluster, days):
@@ -27,10 +25,6 @@ async def restart(cluster):
     cluster.world.start("n1")
     await cluster.world.wait_connected()
     cluster.services = cluster.world.nodes["n1"].services
-
-
-async def order(cluster, name, action):
-    await cluster.services.node_jobs.control("", ControlJob(name, action))
 
 
 @pytest.mark.parametrize(
@@ -136,10 +130,6 @@ def test_pause_survives_a_restart(name, bucket):
 async def version_ids(cluster):
     """Return those of the bucket, the newest of each object first."""
     return [one.version.version_id for one in (await Bucket(cluster.world).versions())[0]]
-
-
-async def purge(cluster, path, version_id):
-    await cluster.services.committer.change(name_of(path).key, Purge(version_id), cluster.services.own_quorum)
 
 
 @pytest.mark.parametrize("ending", ["resume", "start", "hold"])

@@ -13,8 +13,8 @@ from dynafs.core.wire.messages.trees import CompareRecords
 from dynafs.core.wire.records import record_digest
 from dynafs.core.wire.segments import chunk_id_of
 from dynafs.sim.scenarios.ring import change
-from tests.background.test_removal_conditions import ALONE, KEY, UPLOAD, run
 from tests.support.overtaking import overtake_reply
+from tests.support.simulated.removals import ALONE, KEY, UPLOAD, run
 from tests.support.versioned_world import name_of, run_with_bucket
 from tests.support.world_steps import block, record_of, renew_ring, stage_of
 

@@ -13,6 +13,7 @@ from dynafs.core.wire.segments import chunk_id_of
 from dynafs.local.storage.index.row_codecs import encode_reference
 from dynafs.node import Node
 from tests.support.file_requests import get, put
+from tests.support.native.writes import delete
 from tests.support.processes import ProcessCluster
 from tests.support.releases import release
 from tests.support.waiting import until
@@ -66,11 +67,6 @@ async def test_reference_stays_released_when_two_sources_offer_it(cluster, sessi
     store, offered = cluster.nodes["n1"].store, (await stored_reference(cluster, session))._replace(upload_id=bytes(16))
     await asyncio.gather(add_references(store, [offered._replace(since_ms=0)]), add_references(store, [offered]))
     assert store.reference(offered.chunk_id, offered.upload_id).is_released
-
-
-async def delete(session: ClientSession, url: str) -> None:
-    async with session.delete(url) as response:
-        assert response.status == 204
 
 
 async def test_releases_reach_peers_of_both_wire_versions(make_cluster, session: ClientSession) -> None:

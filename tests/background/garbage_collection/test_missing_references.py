@@ -8,59 +8,30 @@ import pytest
 from dynafs.background.garbage_collection import backstop
 from dynafs.core.files import FileName
 from dynafs.core.ring import file_hash
-from dynafs.core.wire.records import decode_record
-from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import WriteQuorumLost
 from dynafs.local.storage.index.row_codecs import encode_reference
 from dynafs.objects.contents.assembly import Assembly
-from dynafs.objects.contents.chunker import BodyInfo, UploadPlan
 from dynafs.objects.contents.publish import WriteTarget
-from dynafs.sim.client import pieces_of
-from tests.admin.census.test_census import census
 from tests.support.file_requests import get, put
+from tests.support.operating.census import census
+from tests.support.recovery.references import (
+    BODY,
+    CHUNK_ID,
+    QUICK,
+    SINGLE,
+    lose_references,
+    put_paged,
+    references_of,
+    started,
+    version_of,
+)
 from tests.support.waiting import until
-
-QUICK = {"collection_interval_s": 0.1, "collection_grace_s": 0.5}
-SINGLE = {"count": 1, "n": 1, "r": 1, "w": 1}
-BODY = bytes(range(250)) * 400
-CHUNK_ID = chunk_id_of(BODY)
-
-
-async def started(make_cluster, session, **shape):
-    """Return a cluster in which demo/kept and demo/gone share one chunk."""
-    cluster = make_cluster(healing=QUICK, **shape)
-    await cluster.start()
-    for path in ("kept", "gone"):
-        assert await put(session, cluster.file_url(f"demo/{path}?w={cluster.n}"), BODY) == 201
-    return cluster
-
-
-def version_of(cluster, path):
-    return decode_record(cluster.nodes["n1"].store.read_record(FileName("demo", path).key)).newest
-
-
-def references_of(cluster, name, path) -> list[bytes]:
-    rows = cluster.rows(name).read("references")
-    return [row for row, value in rows.items() if value.endswith(FileName("demo", path).key)]
-
-
-def lose_references(cluster, path) -> None:
-    for name in cluster.names:
-        cluster.rows(name).delete("references", *references_of(cluster, name, path))
 
 
 async def delete_and_collect(cluster, session, path) -> None:
     async with session.delete(cluster.file_url(f"demo/{path}")) as response:
         assert response.status == 204
     await until(lambda: not any(references_of(cluster, name, path) for name in cluster.names))
-
-
-async def put_paged(cluster, path, body) -> None:
-    """Store a body in chunks so small that its manifest has pages."""
-    services = cluster.nodes["n1"].services
-    plan = UploadPlan(WriteTarget(FileName("demo", path), services.own_quorum), 100, BodyInfo(len(body)))
-    await services.uploader.upload(plan, pieces_of(body, len(body), 0))
-    assert version_of(cluster, path).manifest.paged
 
 
 @pytest.mark.parametrize("shape", [{}, SINGLE], ids=["three nodes", "one node"])

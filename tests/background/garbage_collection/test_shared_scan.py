@@ -11,15 +11,8 @@ from dynafs.core.files.manifest import PAGE_CHUNKS, split_ids
 from dynafs.core.wire.messages.scans import END_KEY, Cursor, ScanUses, checked_uses
 from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import PeerRefused
-from tests.background.garbage_collection.test_missing_references import (
-    BODY,
-    CHUNK_ID,
-    SINGLE,
-    put_paged,
-    started,
-    version_of,
-)
 from tests.support.file_requests import put
+from tests.support.recovery.references import BODY, CHUNK_ID, SINGLE, put_paged, started, version_of
 from tests.support.waiting import until
 
 

@@ -6,15 +6,9 @@ import os
 import pytest
 
 from dynafs.core.wire.segments import chunk_id_of
-from tests.background.garbage_collection.test_missing_references import (
-    QUICK,
-    SINGLE,
-    lose_references,
-    put_paged,
-    version_of,
-)
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.file_requests import get
+from tests.support.recovery.references import QUICK, SINGLE, lose_references, put_paged, version_of
 from tests.support.waiting import until
 
 SHARED = os.urandom(100)

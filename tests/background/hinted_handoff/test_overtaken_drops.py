@@ -8,8 +8,8 @@ from dynafs.core.ring import file_hash
 from dynafs.core.ring.change import Change
 from dynafs.core.wire.messages.trees import CompareRecords
 from dynafs.sim.scenarios.ring import change, settled
-from tests.background.test_removal_conditions import ALONE, KEY, run, with_hints
 from tests.support.overtaking import overtake, overtake_reply
+from tests.support.simulated.removals import ALONE, KEY, run, with_hints
 from tests.support.versioned_world import name_of, run_with_bucket
 from tests.support.world_steps import block, record_of, resume_ring, stage_of
 

@@ -11,10 +11,9 @@ import pytest
 
 from dynafs.api.buckets import NewBucket
 from dynafs.client import DynafsClient
-from dynafs.node import Node
 from tests.support.local_cluster import SECRET
 from tests.support.lost_nodes import FILES, request, run, trust_as_advised, wait_for
-from tests.support.ports import free_port
+from tests.support.operating.new_nodes import add, commit, stage_joins
 from tests.support.releases import release
 from tests.support.returning_nodes import PATIENT
 
@@ -23,26 +22,6 @@ from tests.support.returning_nodes import PATIENT
 def home(make_cluster):
     """A cluster of one node with one copy, not started yet."""
     return make_cluster(count=1, n=1, r=1, w=1, timeouts=PATIENT)
-
-
-async def add(cluster, name, **options):
-    """Start a node that knows only the founder's address, and has the default n, r and w in its settings."""
-    cluster.peer_ports.setdefault(name, free_port())
-    cluster.http_ports.setdefault(name, free_port())
-    seeking = {"members": (), "seeds": (f"127.0.0.1:{cluster.peer_ports['n1']}",), "n": 3, "r": 2, "w": 2}
-    cluster.nodes[name] = Node(cluster.settings(name, cluster=seeking), **options)
-    await cluster.nodes[name].start()
-
-
-async def stage_joins(cluster, *names):
-    for name in names:
-        await add(cluster, name)
-        await run(cluster, f"ring stage join {name} --address 127.0.0.1:{cluster.peer_ports[name]}")
-
-
-async def commit(cluster):
-    await run(cluster, "ring commit --yes")
-    await run(cluster, "ring transfers --wait")
 
 
 async def serve_release(cluster, tmp_path):

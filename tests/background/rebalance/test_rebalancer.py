@@ -3,7 +3,6 @@
 import asyncio
 import os
 
-import msgspec
 import pytest
 from aiohttp import ClientSession
 
@@ -12,16 +11,12 @@ from dynafs.core.ring import file_hash
 from dynafs.core.ring.view import RingView
 from dynafs.node import Node
 from tests.support.local_cluster import LocalCluster
+from tests.support.operating.ring_requests import commit, post, wait_over
 from tests.support.ports import free_port
 from tests.support.returning_nodes import launch_prepared
 from tests.support.waiting import until, until_equal
 
 FILES = 24
-
-
-async def post(session: ClientSession, url: str, **body: object) -> tuple[int, dict]:
-    async with session.post(url, data=msgspec.json.encode(body)) as response:
-        return response.status, await response.json()
 
 
 async def grow(cluster: LocalCluster) -> Node:
@@ -30,24 +25,6 @@ async def grow(cluster: LocalCluster) -> Node:
     cluster.nodes["n4"] = Node(cluster.settings("n4"))
     await cluster.nodes["n4"].start()
     return cluster.nodes["n4"]
-
-
-async def commit(session: ClientSession, url: str, **change: object) -> None:
-    status, plan = await post(session, f"{url}/v1/ring/stage", **change)
-    assert (status, plan.get("error")) == (200, None)
-    status, reply = await post(session, f"{url}/v1/ring/commit", hash=plan["hash"])
-    assert (status, reply.get("error")) == (200, None)
-
-
-async def wait_over(session: ClientSession, cluster: LocalCluster, epoch: int) -> None:
-    async with asyncio.timeout(60):
-        for name in cluster.nodes:
-            while True:
-                async with session.get(f"{cluster.url(name)}/v1/ring/transfers") as response:
-                    reply = await response.json()
-                if response.status == 200 and (reply["step"], reply["epoch"]) == ("stable", epoch):
-                    break
-                await asyncio.sleep(0.1)
 
 
 @pytest.mark.everyday

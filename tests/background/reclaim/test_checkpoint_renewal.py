@@ -3,12 +3,12 @@
 import os
 import shutil
 
-from tests.cli.in_process import dynafs
-from tests.suites.recovery.test_checkpoints import checkpoints, take_checkpoint
-from tests.suites.recovery.test_full_disk import disk  # noqa: F401  a fixture
-from tests.suites.recovery.test_lost_files import put as put_all
-from tests.suites.recovery.test_lost_files import run_job
+from tests.support.cli.in_process import dynafs
 from tests.support.file_requests import put
+from tests.support.recovery.checkpoints import checkpoints, take_checkpoint
+from tests.support.recovery.full_disks import disk  # noqa: F401  a fixture
+from tests.support.recovery.lost_files import put as put_all
+from tests.support.recovery.lost_files import run_job
 from tests.support.stored_files import read_back, running, store
 from tests.support.waiting import until
 

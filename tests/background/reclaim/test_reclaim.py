@@ -7,10 +7,10 @@ import shutil
 import pytest
 
 from dynafs.client import DynafsClient
-from tests.suites.recovery.test_full_disk import delete, disk, until_writable  # noqa: F401  a fixture
 from tests.support.file_requests import put
 from tests.support.lost_nodes import run
 from tests.support.processes import PatientCluster
+from tests.support.recovery.full_disks import delete, disk, until_writable  # noqa: F401  a fixture
 from tests.support.releases import release
 from tests.support.stored_files import read_back, running, store
 from tests.support.waiting import until

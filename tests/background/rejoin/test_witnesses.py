@@ -13,8 +13,8 @@ from dynafs.core.wire.messages.ring import AskStatus, ReadRing
 from dynafs.errors import StoreFailed
 from dynafs.local.ports.progress import Doubt
 from dynafs.sim.client import Target
-from tests.background.test_removal_conditions import KEY
 from tests.support.overtaking import change_replies, overtake
+from tests.support.simulated.removals import KEY
 from tests.support.versioned_world import BUCKET, name_of, run_with_bucket, with_bucket
 from tests.support.world_steps import block, record_of, stage_of
 

@@ -8,10 +8,10 @@ import pytest
 from dynafs.core.files import FileName
 from dynafs.core.wire.segments import chunk_id_of
 from dynafs.local.ports import Hint
-from tests.background.garbage_collection.test_missing_references import SINGLE
-from tests.local.storage.test_disk_errors import failing
 from tests.support.file_requests import get, put
+from tests.support.recovery.references import SINGLE
 from tests.support.returning_nodes import PATIENT
+from tests.support.storage.failing_disks import failing
 from tests.support.waiting import until
 
 BODY = os.urandom(100_000)

@@ -19,8 +19,8 @@ from dynafs.local.storage.index.merkle import digest_row
 from dynafs.sim.environment.caps import SMALL_STRIPES, capped
 from dynafs.sim.scenarios.coded_stage import set_code
 from dynafs.sim.scenarios.ring import change, settled
-from tests.background.test_removal_conditions import ALONE, KEY, UPLOAD, run
 from tests.support.overtaking import change_replies
+from tests.support.simulated.removals import ALONE, KEY, UPLOAD, run
 from tests.support.versioned_world import name_of, run_with_bucket
 from tests.support.world_steps import block, record_of, resume_ring, stage_of
 

@@ -10,8 +10,8 @@ from dynafs.core.files import FileName, Record, Version, VersionKind
 from dynafs.core.wire.messages import references
 from dynafs.core.wire.records import encode_record
 from dynafs.errors import NameInvalid, RequestInvalid
-from tests.background.garbage_collection.test_missing_references import BODY, SINGLE, lose_references, references_of
 from tests.support.file_requests import put
+from tests.support.recovery.references import BODY, SINGLE, lose_references, references_of
 from tests.support.rows_read import rows_read
 from tests.support.waiting import until
 

@@ -15,8 +15,8 @@ from dynafs.core.wire.segments import MAGIC, chunk_id_of
 from dynafs.errors import ChunkUnavailable, StoreFailed, StoreFull
 from dynafs.local.storage.watermarks import Watermarks
 from dynafs.system import SystemClock
-from tests.local.storage.test_failing_disk import failing_writes
 from tests.support.clocks import set_wall_clocks
+from tests.support.storage.failing_disks import failing_writes
 from tests.support.waiting import until
 
 

@@ -6,8 +6,8 @@ import sys
 from pathlib import Path
 
 from dynafs.client import DynafsClient
-from tests.cli.in_process import dynafs
-from tests.cli.minio.exports import changed
+from tests.support.cli.in_process import dynafs
+from tests.support.cli.minio_exports import changed
 from tests.support.managed_node import port_variables, serving
 from tools.stress.clients.shell import Shell, blocks
 

@@ -8,8 +8,8 @@ from dynafs.api.spec import BucketSpec, KeySpec, Spec
 from dynafs.cli.minio.archive import SIZE_BYTES_MAX
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
-from tests.cli.in_process import dynafs
-from tests.cli.minio.exports import REAL, changed
+from tests.support.cli.in_process import dynafs
+from tests.support.cli.minio_exports import REAL, changed
 
 TOKEN, ANN = "a-token-of-good-length", "ann.lee@example.com"
 PATHS = (f"{ANN}/a.jpg", f"{ANN}/b.txt", "bob/a.jpg")

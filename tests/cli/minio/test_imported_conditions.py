@@ -9,7 +9,7 @@ from dynafs.core.access import Action
 from dynafs.core.access.policy import context_of
 from dynafs.core.access.policy.evaluation import evaluate
 from dynafs.core.access.policy.request import Request
-from tests.cli.minio.test_imported_rights import ALL, imported, statement
+from tests.support.cli.minio_policies import ALL, imported, statement
 
 pytestmark = pytest.mark.everyday
 

@@ -6,38 +6,16 @@ from itertools import product
 
 import pytest
 
-from dynafs.cli.minio.archive import read_archive
 from dynafs.cli.minio.intersection import common_patterns
-from dynafs.cli.minio.keys import KeyImport
-from dynafs.core.access import AccessKey, Action
+from dynafs.core.access import Action
 from dynafs.core.access.policy import actions_named, context_of
 from dynafs.core.access.policy.evaluation import evaluate
 from dynafs.core.access.policy.request import Request
-from tests.cli.minio.exports import changed
+from tests.support.cli.minio_policies import ALL, imported, statement
 
 pytestmark = pytest.mark.everyday
 
 LDAP = {"StringEquals": {"ldap:user": "x"}}
-
-
-def statement(effect, action="*", resource="*", condition=None):
-    """A leading ! stands for NotAction or NotResource."""
-    return {
-        "Effect": effect,
-        "NotAction" if "!" in action else "Action": f"s3:{action.lstrip('!')}",
-        "NotResource" if "!" in resource else "Resource": f"arn:aws:s3:::{resource.lstrip('!')}",
-        "Condition": condition,
-    }
-
-
-def imported(folder, parents, own=None):
-    """Return a service account of the user `viewer`, and the notes on its rights."""
-    policy = None if own is None else {"Version": "2012-10-17", "Statement": own}
-    account = {"parent": "viewer", "secretKey": "12345678", "status": "on", "sessionPolicy": policy}
-    path = changed(folder, policies={"readonly": {"Statement": parents}}, svcaccts={"job": account})
-    found = KeyImport(read_archive(path), {})
-    key = AccessKey(id="job", username=found.keys["job"].username).with_policy(found.keys["job"].policy)
-    return key, {*found.notes.get("policy readonly", ()), *found.notes.get("key job", ())}
 
 
 def allows(key, request, address="10.0.0.1"):
@@ -45,9 +23,6 @@ def allows(key, request, address="10.0.0.1"):
     bucket, _, path = place.partition("/")
     context = context_of({"aws:SourceIp": address})
     return evaluate(key, Request(actions_named(f"s3:{action}")[0], bucket, path, context=context)).is_allowed
-
-
-ALL = statement("Allow")
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.run import run_world
 from dynafs.sim.scenarios.stage import LARGE, Stage
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.clocks import set_wall_clocks
 from tests.support.waiting import until
 

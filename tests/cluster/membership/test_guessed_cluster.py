@@ -8,12 +8,13 @@ import pytest
 
 from dynafs.client import DynafsClient
 from dynafs.config.time_limits import TimeLimits
-from tests.cluster.membership.test_introduction import newcomer
-from tests.http.test_absent_members import AT_ONCE, let_limits_pass
-from tests.suites.recovery.test_export import export, files_in
 from tests.support.encryption import ENCRYPTION, MASTER_KEY, turn_encryption_on
 from tests.support.lost_nodes import change_ring, request, run, trust_as_advised, wait_for
+from tests.support.operating.absences import AT_ONCE, let_limits_pass
+from tests.support.operating.new_nodes import newcomer
 from tests.support.policy_documents import document, statement
+from tests.support.recovery.exports import export, files_in
+from tests.support.recovery.merging import until_merged
 from tests.support.returning_nodes import PATIENT, shorten_wait_after_loss
 from tests.support.stored_files import read_back, store
 from tests.support.waiting import until
@@ -57,13 +58,6 @@ async def mount_disks(cluster, *names):
         shutil.rmtree(cluster.path / name)
         (cluster.path / f"{name}.disk").rename(cluster.path / name)
     await cluster.launch(*names)
-
-
-async def until_merged(cluster):
-    """Wait until all nodes have compared their disks with each other, and have caught up."""
-    disks = [node.services.disk for node in cluster.nodes.values()]
-    await until(lambda: all(len(disk.checked_by) == len(disks) - 1 for disk in disks))
-    await wait_for(cluster, "ring check", "up and agree")
 
 
 async def assert_real(cluster, files):

@@ -17,24 +17,12 @@ from dynafs.errors import GossipFailed, PeerError, PeerUnreachable, RemoteProtoc
 from dynafs.local.peers.asking import ask_at
 from dynafs.local.peers.credentials import Credentials
 from dynafs.local.ports import Answer
-from dynafs.node import Node
 from dynafs.system import SystemClock
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.lost_nodes import change_ring, run, wait_for
+from tests.support.operating.new_nodes import newcomer
 from tests.support.ports import free_port
 from tests.support.waiting import until
-
-
-def newcomer(cluster: LocalCluster, name: str, seed: str, **changes: object) -> Node:
-    """Return a node that is configured with the secret and one seed."""
-    cluster.peer_ports[name], cluster.http_ports[name] = free_port(), free_port()
-    settings = cluster.settings(name)
-    bare = msgspec.structs.replace(
-        settings.cluster, members=(), seeds=(f"127.0.0.1:{cluster.peer_ports[seed]}",), n=1, r=1, w=1, partitions=2
-    )
-    node = msgspec.structs.replace(settings.node, **{"zone": "attic", **changes})
-    cluster.nodes[name] = Node(msgspec.structs.replace(settings, cluster=bare, node=node))
-    return cluster.nodes[name]
 
 
 async def join(session: ClientSession, cluster: LocalCluster, name: str) -> None:

@@ -9,10 +9,10 @@ import pytest
 from dynafs.core.access import AccessKey, Action
 from dynafs.core.access.rights import given_by, names_of
 from dynafs.core.access.stored_key import decode_key, encode_key
-from tests.http.s3.conftest import S3Client
 from tests.support.lost_nodes import request, run
 from tests.support.ports import free_port
 from tests.support.releases import release
+from tests.support.s3.servers import S3Client
 
 pytestmark = pytest.mark.everyday
 

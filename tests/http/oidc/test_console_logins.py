@@ -12,9 +12,9 @@ from yarl import URL
 
 from dynafs.api.oidc import ProviderSpec, RoleSpec
 from dynafs.api.spec import Spec
-from tests.http.oidc.site import browser_at
-from tests.suites.contract.deployment import deploy
+from tests.support.contract.deployment import deploy
 from tests.support.oidc import RealProvider
+from tests.support.oidc.site import browser_at
 
 
 @pytest.fixture

@@ -17,10 +17,10 @@ from yarl import URL
 
 from dynafs.api.oidc import RoleSpec
 from dynafs.api.spec import Spec
-from tests.http.oidc.site import Site
-from tests.suites.contract.deployment import deploy
-from tests.suites.contract.policies import document, statement
+from tests.support.contract.deployment import deploy
+from tests.support.contract.policies import document, statement
 from tests.support.oidc import RealProvider
+from tests.support.oidc.site import Site
 
 pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]
 DAY_S = 86_400

@@ -13,10 +13,10 @@ from yarl import URL
 from dynafs.api.oidc import ProviderSpec, RoleSpec
 from dynafs.api.spec import KeySpec, Spec
 from dynafs.errors import ServerRefused
-from tests.http.oidc.site import Site, browser_at
-from tests.suites.contract.deployment import deploy
-from tests.suites.contract.policies import bucket_policy, document, statement
+from tests.support.contract.deployment import deploy
+from tests.support.contract.policies import bucket_policy, document, statement
 from tests.support.oidc import CLIENT_SECRET, HOME_POLICY, RealProvider
+from tests.support.oidc.site import Site, browser_at
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 EVERYONE = {"sub": ("*",)}

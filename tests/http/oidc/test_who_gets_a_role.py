@@ -12,11 +12,11 @@ from botocore.exceptions import ClientError
 from dynafs.api.oidc import ProviderSpec, RoleSpec
 from dynafs.api.spec import Spec
 from dynafs.errors import ServerRefused
-from tests.cli.in_process import dynafs
-from tests.http.oidc.site import Site, browser_at
-from tests.http.s3.conftest import TOKEN
-from tests.suites.contract.deployment import deploy
+from tests.support.cli.in_process import dynafs
+from tests.support.contract.deployment import deploy
 from tests.support.oidc import CLIENT_SECRET, GUIDE, HOME_POLICY, RealProvider
+from tests.support.oidc.site import Site, browser_at
+from tests.support.s3.servers import TOKEN
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 GITHUB, GOOGLE = "https://token.actions.githubusercontent.com", "https://accounts.google.com"

@@ -12,6 +12,7 @@ import pytest_asyncio
 
 from tests.support.console import loaded
 from tests.support.missing import skip_unless_ci
+from tests.support.page.watching import Watch
 from tests.support.processes import QUICK_HEALING, ProcessCluster
 
 TOKEN = "the-token-of-the-console-tests"
@@ -46,26 +47,6 @@ async def nodes(browser: Any, tmp_path_factory: pytest.TempPathFactory) -> Async
         yield cluster
     finally:
         await cluster.stop()
-
-
-class Watch:
-    """What went wrong in a page: errors of its scripts and its console, requests that left the node."""
-
-    def __init__(self, page: Any, url: str) -> None:
-        self.problems: list[str] = []
-        self.expected: tuple[str, ...] = ()
-        page.on("pageerror", lambda error: self.problems.append(f"script: {error}"))
-        page.on("console", lambda one: one.type in ("error", "warning") and self.problems.append(one.text))
-        page.on("request", lambda one: self._see(one.url, url))
-        page.on("dialog", lambda one: self.problems.append(f"dialog: {one.message}"))
-
-    def _see(self, address: str, url: str) -> None:
-        if not address.startswith((f"{url}/", "blob:", "data:")):
-            self.problems.append(f"request to {address}")
-
-    def unexpected(self) -> list[str]:
-        """Return the problems that the test did not announce in `expected`."""
-        return [one for one in self.problems if not any(text in one for text in self.expected)]
 
 
 @pytest_asyncio.fixture(loop_scope="session")

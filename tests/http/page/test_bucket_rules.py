@@ -4,18 +4,9 @@ import re
 
 import pytest
 
+from tests.support.page.bucket_rules import put, saved
+
 pytestmark = pytest.mark.asyncio(loop_scope="session")
-
-
-async def put(page, path, body):
-    response = await page.request.put(f"/v1/buckets/{path}", data=body, headers={"X-Dynafs-Console": "1"})
-    assert response.ok, await response.text()
-
-
-async def saved(page, expect, path):
-    await page.get_by_role("button", name="Save rules").click()
-    await expect(page.get_by_role("dialog")).to_have_count(0)
-    return (await (await page.request.get(f"/v1/buckets/{path}", headers={"X-Dynafs-Format": "2"})).json())["rules"]
 
 
 async def test_lifecycle_edits_keep_what_the_form_cannot_show(open_page, expect):

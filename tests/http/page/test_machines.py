@@ -4,10 +4,10 @@ import re
 
 import pytest
 
-from tests.http.page.conftest import Watch
-from tests.suites.machine.conftest import mounts  # noqa: F401  a fixture
 from tests.support.event_receiver import EventReceiver
 from tests.support.machines import Machine
+from tests.support.page.watching import Watch
+from tests.support.storage.mounts import mounts  # noqa: F401  a fixture
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")

@@ -15,6 +15,7 @@ from dynafs.config.endpoint import read_endpoint
 from tests.support.console import api, press
 from tests.support.managed_node import port_variables, serving
 from tests.support.oidc import HOME_POLICY, RealProvider
+from tests.support.page.watching import shown_account
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
@@ -81,13 +82,6 @@ async def log_in_by_form(page, endpoint, expect):
     await page.get_by_label("Secret").fill(endpoint.token({}))
     await press(page, "Log in")
     await expect(page.get_by_role("button", name="New key")).to_be_visible()
-
-
-async def shown_account(page):
-    """Return who the console says is logged in, "" at the login."""
-    found = page.locator(".account > span, .login")
-    await found.wait_for()
-    return "" if await page.locator(".login").count() else await found.inner_text()
 
 
 async def test_a_planted_session_logs_nobody_in(page, endpoint):

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.http.page.test_bucket_rules import put, saved
-from tests.suites.contract.receiver import receiver
+from tests.support.contract.receiver import receiver
+from tests.support.page.bucket_rules import put, saved
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 

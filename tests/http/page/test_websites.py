@@ -4,9 +4,9 @@ import pytest
 import pytest_asyncio
 from aiohttp import ClientSession
 
-from tests.http.page.test_s3_pages import shown_account
-from tests.http.s3.conftest import SECRET, TOKEN
 from tests.support.console import press
+from tests.support.page.watching import shown_account
+from tests.support.s3.servers import SECRET, TOKEN
 from tests.support.websites import CONSOLE, DOMAIN, serving_sites
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")

@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 from aiohttp import ClientSession, FormData
 
-from tests.http.s3.conftest import refusal
+from tests.support.s3.servers import refusal
 
 ALL_USERS = "http://acs.amazonaws.com/groups/global/AllUsers"
 SIGNED_USERS = "http://acs.amazonaws.com/groups/global/AuthenticatedUsers"

@@ -2,19 +2,13 @@
 
 import json
 
-from aiohttp import ClientSession
-
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import TOKEN
-from tests.http.s3.raw_requests import signed
-from tests.http.s3.test_forms import send
-from tests.http.test_audit import lines_of
+from tests.support.cli.in_process import dynafs
+from tests.support.native.access import lines_of
+from tests.support.s3.forms import send
+from tests.support.s3.raw_requests import signed
+from tests.support.s3.servers import TOKEN, native
 
 MOVE = {"from_bucket": "bbb", "from_path": "k", "to_bucket": "aaa", "to_path": "moved", "is_move": True}
-
-
-def native(server):
-    return ClientSession(server.cluster.url(), headers={"Authorization": f"Bearer {TOKEN}"}, raise_for_status=True)
 
 
 def subjects(lines):

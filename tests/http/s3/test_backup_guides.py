@@ -10,11 +10,11 @@ from shutil import which
 
 import pytest
 
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import S3Client, refusal
+from tests.support.cli.in_process import dynafs
 from tests.support.commands import FORK_SERVER, ROOT
 from tests.support.managed_node import port_variables, serving
 from tests.support.missing import skip_unless_ci
+from tests.support.s3.servers import S3Client, refusal
 from tools.stress.clients import shell
 from tools.stress.clients.recipes import RECIPES, recipe
 

@@ -11,7 +11,7 @@ from botocore.exceptions import ClientError
 from yarl import URL
 
 from dynafs.core.access import AccessKey
-from tests.http.s3.conftest import refusal as _refusal
+from tests.support.s3.servers import refusal as _refusal
 
 pytestmark = pytest.mark.everyday
 

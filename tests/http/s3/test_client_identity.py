@@ -6,8 +6,8 @@ import pytest
 
 from dynafs.cluster.admission.reservation import Reservation
 from dynafs.http.access.audit import WRONG_KEYS_MAX
-from tests.http.s3.conftest import TOKEN
-from tests.http.s3.test_both_paths import Node, request
+from tests.support.s3.both_paths import Node, request
+from tests.support.s3.servers import TOKEN
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.everyday

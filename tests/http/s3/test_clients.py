@@ -7,8 +7,8 @@ from shutil import which
 
 import pytest
 
-from tests.http.s3.conftest import SECRET
 from tests.support.missing import skip_unless_ci
+from tests.support.s3.servers import SECRET
 from tools.stress.clients.client import Client
 from tools.stress.clients.clients import CLIENTS, RETRIES, exports_in_documentation, trust_variables
 from tools.stress.clients.matrix import make_files, names_in_documentation

@@ -7,8 +7,8 @@ import pytest
 import pytest_asyncio
 
 from dynafs.local.observe import metrics
-from tests.http.s3.conftest import refusal, shared_server
-from tests.http.s3.raw_requests import signed
+from tests.support.s3.raw_requests import signed
+from tests.support.s3.servers import refusal, shared_server
 
 pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]
 

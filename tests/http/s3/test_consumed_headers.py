@@ -5,11 +5,11 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from tests.http.s3.conftest import refusal
-from tests.http.s3.raw_requests import signed
-from tests.http.test_fast_path_reads import next_response
+from tests.support.native.fast_path import next_response
 from tests.support.ports import free_port
 from tests.support.reverse_proxies import PROXIES, printed, running
+from tests.support.s3.raw_requests import signed
+from tests.support.s3.servers import refusal
 
 pytestmark = pytest.mark.usefixtures("no_refusal_delay", "signs_all_headers")
 

@@ -4,7 +4,7 @@ import random
 from base64 import b64encode
 from hashlib import sha256
 
-from tests.http.s3.conftest import refusal
+from tests.support.s3.servers import refusal
 
 BODY = random.Random(1).randbytes(2_500_000)
 COPY = {"Bucket": "own", "Key": "copy"}

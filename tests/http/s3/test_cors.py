@@ -11,8 +11,8 @@ from dynafs.core.files.cors import Cors, CorsRule
 from dynafs.http.s3.documents import document, parse
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.cors_rules import rules_in
-from tests.http.s3.conftest import TOKEN, refusal
-from tests.http.s3.raw_requests import Raw, signed
+from tests.support.s3.raw_requests import Raw, signed
+from tests.support.s3.servers import TOKEN, refusal
 
 PAGE = "https://app.example.com"
 RULES = [

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.http.s3.conftest import refusal
+from tests.support.s3.servers import refusal
 
 pytestmark = pytest.mark.everyday
 

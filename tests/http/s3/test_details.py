@@ -19,7 +19,7 @@ from botocore.exceptions import ClientError
 from yarl import URL
 
 from dynafs.http.s3.checksums import SIZES_BYTES
-from tests.http.s3.conftest import SECRET, refusal, shared_server
+from tests.support.s3.servers import SECRET, refusal, shared_server
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 fixture = partial(pytest_asyncio.fixture, loop_scope="module")

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 import dynafs
-from tests.http.s3.conftest import SECRET
+from tests.support.s3.servers import SECRET
 
 PAGE = Path(dynafs.__file__).parent / "docs/s3.md"
 

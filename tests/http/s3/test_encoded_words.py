@@ -6,7 +6,7 @@ import pytest
 from aiohttp import ClientSession
 
 from dynafs.core.files.encoded_words import decoded, encoded
-from tests.http.s3.conftest import TOKEN, S3Client, S3Cluster
+from tests.support.s3.servers import TOKEN, S3Client, S3Cluster
 
 pytestmark = pytest.mark.everyday
 

@@ -3,7 +3,7 @@
 import aiohttp
 import pytest
 
-from tests.http.s3.conftest import refusal
+from tests.support.s3.servers import refusal
 
 
 @pytest.mark.parametrize("algorithm", ["AES256", None])

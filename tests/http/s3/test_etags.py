@@ -7,9 +7,9 @@ import aiohttp
 import pytest
 
 from dynafs.client import DynafsClient
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import TOKEN, refusal
-from tests.http.s3.raw_requests import signed
+from tests.support.cli.in_process import dynafs
+from tests.support.s3.raw_requests import signed
+from tests.support.s3.servers import TOKEN, refusal
 
 FILE = {"Bucket": "own", "Key": "k"}
 COPY = {"Bucket": "own", "Key": "copy", "CopySource": "own/k"}

@@ -7,8 +7,8 @@ from base64 import b64decode
 import pytest
 import pytest_asyncio
 
-from tests.http.s3.conftest import shared_server
-from tests.http.s3.raw_requests import signed
+from tests.support.s3.raw_requests import signed
+from tests.support.s3.servers import shared_server
 
 pytestmark = [
     pytest.mark.everyday,

@@ -8,10 +8,10 @@ import time
 import pytest
 
 from dynafs.core.access import AccessKey
-from tests.http.s3.conftest import SECRET, TOKEN
-from tests.http.s3.raw_requests import signed
-from tests.http.s3.test_both_paths import FOR, Node, request
-from tests.suites.contract.sessions import Temporary, issued
+from tests.support.contract.sessions import Temporary, issued
+from tests.support.s3.both_paths import FOR, Node, request, send
+from tests.support.s3.raw_requests import signed
+from tests.support.s3.servers import SECRET, TOKEN
 from tests.support.turns import scheduler_of
 from tests.support.waiting import until
 
@@ -28,12 +28,6 @@ async def node(tmp_path):
     node.scheduler.now_s = itertools.count(time.monotonic(), 0.005).__next__
     yield node
     await node.cluster.stop()
-
-
-def send(node, raw):
-    return asyncio.create_task(
-        raw.send(f"http://127.0.0.1:{node.port}" if raw.path.startswith(("/aaa", "/bbb")) else node.cluster.url())
-    )
 
 
 def bearing(token, path="/v1/files/aaa/k"):

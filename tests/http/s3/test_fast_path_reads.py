@@ -10,8 +10,8 @@ from botocore.credentials import Credentials
 
 from dynafs.http.fast_path.reads import parse_s3_read
 from dynafs.http.fast_path.whole_files import WholeFiles
-from tests.http.s3.conftest import SECRET, S3Client
-from tests.http.test_fast_path_reads import responses
+from tests.support.native.fast_path import responses
+from tests.support.s3.servers import SECRET, S3Client
 
 MIB = 1 << 20
 #: What boto3 sends besides the signature.

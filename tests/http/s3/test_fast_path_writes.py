@@ -17,11 +17,19 @@ from urllib3.util import wait_for_read
 from dynafs.errors import BodyIncomplete
 from dynafs.http.fast_path.writes import chunked_body, parse_s3_write
 from dynafs.http.s3.fast_path_writes import S3Writes
-from tests.http.s3.conftest import DOMAIN
-from tests.http.s3.raw_requests import Raw, signed
-from tests.http.s3.test_audit import native
-from tests.http.test_fast_path_reads import HOST, KIB, next_response, parsed, responses
-from tests.http.test_fast_path_writes import NAMES, STARTS, WRITE_LINES, write
+from tests.support.native.fast_path import (
+    HOST,
+    KIB,
+    NAMES,
+    STARTS,
+    WRITE_LINES,
+    next_response,
+    parsed,
+    responses,
+    write,
+)
+from tests.support.s3.raw_requests import Raw, head_of, signed
+from tests.support.s3.servers import DOMAIN, native
 from tests.support.waiting import WAIT_S_MAX
 
 BODY = b"some\r\n\r\ncontents"
@@ -112,12 +120,6 @@ def answered(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     monkeypatch.setattr(S3Writes, "respond", watched)
     monkeypatch.setattr("dynafs.http.s3.fast_path_writes.BODY_WAIT_S", 30)
     return found
-
-
-def head_of(raw: Raw) -> bytes:
-    target = f"{raw.path}?{'&'.join(raw.query)}" if raw.query else raw.path
-    lines = [f"{raw.method} {target} HTTP/1.1", *map(": ".join, raw.headers), f"Content-Length: {len(raw.body)}"]
-    return "\r\n".join([*lines, "\r\n"]).encode()
 
 
 def put(fields=None, body=BODY, scheme="v4", target="/aaa/new", bucket="") -> Raw:

@@ -8,7 +8,7 @@ from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 import pytest
-from aiohttp import ClientResponse, ClientSession, FormData
+from aiohttp import ClientSession, FormData
 from multidict import CIMultiDict
 
 from dynafs.core.access import AccessKey
@@ -16,6 +16,7 @@ from dynafs.core.access.key import ANONYMOUS_ID
 from dynafs.http.s3.call import attributes_of
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.forms.policy import FormPolicy
+from tests.support.s3.forms import send
 
 pytestmark = pytest.mark.everyday
 
@@ -32,21 +33,6 @@ async def page(start_s3):
     client = await server.client(rights={"own": ("admin",)})
     await client.create_bucket(Bucket="own")
     return server, client
-
-
-async def send(url: str, fields: dict[str, str], body: bytes = b"a picture", filename: str = "c\\cat.jpg") -> Any:
-    """Send a form as a browser does; return its status, its header fields and its body."""
-    form = FormData(quote_fields=False)
-    for name, value in fields.items():
-        form.add_field(name, value)
-    form.add_field("file", body, filename=filename, content_type="image/jpeg")
-    origin = {"Origin": "https://app.example.com"}
-    async with ClientSession() as session, session.post(url, data=form, headers=origin, allow_redirects=False) as found:
-        return _shown(found, await found.text())
-
-
-def _shown(found: ClientResponse, text: str) -> tuple[int, Any, str]:
-    return found.status, found.headers, text
 
 
 @pytest.mark.parametrize(("prefix", "status"), [("", 204), ("image/", 403)])

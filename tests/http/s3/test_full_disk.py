@@ -5,7 +5,7 @@ import os
 import pytest
 
 from dynafs.client import DynafsClient
-from tests.http.s3.conftest import TOKEN, refusal
+from tests.support.s3.servers import TOKEN, refusal
 
 FILES = {
     f"{way}-{size}": os.urandom(size) for way in ("s3", "s3-batch", "native", "native-batch") for size in (9, 99_999)

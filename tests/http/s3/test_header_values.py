@@ -7,9 +7,9 @@ import pytest
 import pytest_asyncio
 from botocore.auth import S3SigV4Auth
 
-from tests.http.s3.conftest import shared_server
-from tests.http.s3.raw_requests import SIGNERS, Raw, signed
-from tests.http.s3.test_forms import send
+from tests.support.s3.forms import send
+from tests.support.s3.raw_requests import SIGNERS, Raw, signed
+from tests.support.s3.servers import shared_server
 
 pytestmark = [
     pytest.mark.everyday,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.http.s3.raw_requests import Raw, signed
+from tests.support.s3.raw_requests import Raw, signed
 
 #: (settings, hosts that are the endpoint, hosts that are the bucket `data`)
 CASES = [

@@ -10,11 +10,10 @@ from dynafs.api.buckets import NewBucket
 from dynafs.client import DynafsClient
 from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.errors import ServerRefused
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.local_cluster import LocalCluster
-from tests.support.waiting import until
+from tests.support.s3.lifecycle import BEFORE, keys_after_deletion, put_rules
 
-BEFORE = datetime(2020, 1, 1, tzinfo=UTC)
 RULES: list[dict[str, Any]] = [
     {"ID": "logs", "Status": "Enabled", "Filter": {"Prefix": "logs/"}, "Expiration": {"Date": BEFORE}},
     {
@@ -27,23 +26,6 @@ RULES: list[dict[str, Any]] = [
     },
     {"ID": "off", "Status": "Enabled", "Filter": {}, "Expiration": {"ExpiredObjectDeleteMarker": False}},
 ]  # fmt: skip
-
-
-async def put_rules(client, *rules: dict[str, Any]) -> None:
-    await client.put_bucket_lifecycle_configuration(Bucket="own", LifecycleConfiguration={"Rules": [*rules]})
-
-
-async def keys_after_deletion(client, *keys: str) -> list[str]:
-    """Wait until these files are deleted; return the others."""
-
-    async def listed() -> list[str]:
-        return [one["Key"] for one in (await client.list_objects_v2(Bucket="own")).get("Contents", ())]
-
-    async def are_deleted() -> bool:
-        return set(keys).isdisjoint(await listed())
-
-    await until(are_deleted)
-    return await listed()
 
 
 async def test_rules_come_back_and_delete_files(own) -> None:

@@ -12,9 +12,9 @@ from dynafs.client import DynafsClient
 from dynafs.http.s3.documents import parse
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.lifecycle_filters import filter_in
-from tests.cli.in_process import dynafs
-from tests.http.s3.test_lifecycle import BEFORE, keys_after_deletion, put_rules
+from tests.support.cli.in_process import dynafs
 from tests.support.releases import release
+from tests.support.s3.lifecycle import BEFORE, keys_after_deletion, put_rules
 from tests.support.waiting import until
 
 A, EMPTY = {"Key": "a", "Value": "1"}, {"Key": "e", "Value": ""}

@@ -5,10 +5,10 @@ import pytest
 
 from dynafs.core.access import AccessKey
 from dynafs.http.s3.documents import parse
-from tests.http.s3.conftest import refusal
-from tests.http.s3.raw_requests import Raw, signed
 from tests.support.policy_documents import key_document, statement
 from tests.support.ports import free_port
+from tests.support.s3.raw_requests import Raw, signed
+from tests.support.s3.servers import refusal
 from tests.support.waiting import until_equal
 
 LIVE = ("/healthz", "/minio/health/live", "/minio/health/ready")

@@ -3,9 +3,9 @@
 from datetime import UTC, datetime
 
 from dynafs.core.access import AccessKey
-from tests.http.s3.conftest import TOKEN, S3Client, refusal
 from tests.support import patience
 from tests.support.ports import free_port
+from tests.support.s3.servers import TOKEN, S3Client, refusal
 from tests.support.waiting import until
 
 OBJECT = {"Bucket": "vault", "Key": "backup"}

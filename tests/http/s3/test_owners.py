@@ -2,7 +2,7 @@
 
 from aiohttp import ClientSession
 
-from tests.http.s3.conftest import SECRET, refusal
+from tests.support.s3.servers import SECRET, refusal
 
 DENIED, MISSING = ("AccessDenied", 403), ("NoSuchBucket", 404)
 

@@ -10,8 +10,8 @@ from botocore.auth import S3SigV4QueryAuth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from tests.http.s3.conftest import SECRET
-from tests.http.s3.raw_requests import signed
+from tests.support.s3.raw_requests import signed
+from tests.support.s3.servers import SECRET
 
 #: Of what tests send.
 MD5 = b64encode(md5(b"text").digest()).decode()

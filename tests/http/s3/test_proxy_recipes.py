@@ -19,10 +19,10 @@ from yarl import URL
 from dynafs.client import DynafsClient
 from dynafs.core.access import AccessKey
 from dynafs.local.observe import metrics
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import SECRET, SINGLE, TOKEN, S3Client
+from tests.support.cli.in_process import dynafs
 from tests.support.ports import free_port
 from tests.support.reverse_proxies import PROXIES, printed, running
+from tests.support.s3.servers import SECRET, SINGLE, TOKEN, S3Client
 from tests.support.waiting import until
 
 NAMES = ("a//b", "/a", "a/", "a/../b", "../up", "./a/.", "a%2Fb", "a+b c;d?e#f&g=\\", "\t\n\x01", "ü" * 512)

@@ -11,7 +11,7 @@ from dynafs.core.access import AccessKey
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.router import OPERATIONS
 from dynafs.http.s3.subresources.policy import policy_for, public_right
-from tests.http.s3.conftest import refusal
+from tests.support.s3.servers import refusal
 
 ALL_USERS = {"Type": "Group", "URI": "http://acs.amazonaws.com/groups/global/AllUsers"}
 #: What everyone may do in a bucket with the right to get its files, and with the right to list them.

@@ -3,8 +3,8 @@
 import json
 from codecs import BOM_UTF8
 
-from tests.http.s3.conftest import refusal
-from tests.http.s3.raw_requests import signed
+from tests.support.s3.raw_requests import signed
+from tests.support.s3.servers import refusal
 
 MINIMUM = "TransitionDefaultMinimumObjectSize"
 SCOPES = [{"Filter": {"Prefix": "a/"}}, {"Filter": {"Prefix": ""}}, {"Filter": {}}, {"Prefix": ""}]

@@ -10,11 +10,10 @@ import pytest
 
 from dynafs.core.access import AccessKey
 from dynafs.local.observe import metrics
-from tests.http.s3.conftest import SECRET
-from tests.http.s3.raw_requests import Raw, signed
-from tests.http.s3.test_both_paths import BODY, CLIENT, FOR, PAGE, Node, request
-from tests.http.s3.test_fast_path_writes import head_of
-from tests.http.test_fast_path_reads import next_response, responses
+from tests.support.native.fast_path import next_response, responses
+from tests.support.s3.both_paths import BODY, CLIENT, FOR, PAGE, Node, request
+from tests.support.s3.raw_requests import Raw, head_of, signed
+from tests.support.s3.servers import SECRET
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.usefixtures("no_refusal_delay")

@@ -21,7 +21,7 @@ from dynafs.http.s3.hosts import BucketHosts
 from dynafs.http.s3.parsing import parse_request
 from dynafs.http.s3.router import route_of
 from tests.http.s3 import request_members as members
-from tests.suites.contract.receiver import receiver
+from tests.support.contract.receiver import receiver
 
 PAGE = Path(dynafs.__file__).parent / "docs/reference/s3-compatibility.md"
 #: In responses, these differ between equal requests.

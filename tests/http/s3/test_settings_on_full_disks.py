@@ -4,9 +4,9 @@ from datetime import UTC, datetime
 
 import pytest
 
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import SINGLE, TOKEN, S3Cluster, refusal
+from tests.support.cli.in_process import dynafs
 from tests.support.ports import free_port
+from tests.support.s3.servers import SINGLE, TOKEN, S3Cluster, refusal
 from tests.support.waiting import until_equal
 
 HARD = {"soft_mark": 1e-9, "hard_mark": 1e-9}

@@ -10,8 +10,8 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from tests.http.s3.conftest import DOMAIN, SECRET
-from tests.http.s3.raw_requests import SIGNERS, signed
+from tests.support.s3.raw_requests import SIGNERS, signed
+from tests.support.s3.servers import DOMAIN, SECRET
 
 pytestmark = pytest.mark.usefixtures("no_refusal_delay")
 

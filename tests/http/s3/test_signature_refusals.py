@@ -10,8 +10,8 @@ import pytest
 import pytest_asyncio
 from botocore.auth import HmacV1QueryAuth, S3SigV4Auth
 
-from tests.http.s3.conftest import shared_server
-from tests.http.s3.raw_requests import signed
+from tests.support.s3.raw_requests import signed
+from tests.support.s3.servers import shared_server
 
 pytestmark = [
     pytest.mark.everyday,

@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 import pytest
 
 from dynafs.http.s3.signature import read_date
-from tests.http.s3.conftest import DOMAIN, SECRET, refusal
-from tests.http.s3.raw_requests import SIGNERS, Raw, signed
+from tests.support.s3.raw_requests import SIGNERS, Raw, signed
+from tests.support.s3.servers import DOMAIN, SECRET, refusal
 
 pytestmark = pytest.mark.usefixtures("no_refusal_delay")
 

@@ -8,7 +8,7 @@ from botocore.exceptions import ClientError
 
 from dynafs.core.access import AccessKey
 from dynafs.core.files.quota import Quota
-from tests.http.s3.conftest import TOKEN, refusal
+from tests.support.s3.servers import TOKEN, refusal
 
 MIB = 1 << 20
 

@@ -12,8 +12,8 @@ from urllib.parse import quote, unquote
 import pytest
 
 from dynafs.core.access.signed_url import sign_url
-from tests.http.s3.conftest import DOMAIN, SECRET, TOKEN
-from tests.http.s3.raw_requests import SIGNERS, Raw, signed
+from tests.support.s3.raw_requests import SIGNERS, Raw, signed
+from tests.support.s3.servers import DOMAIN, SECRET, TOKEN
 
 pytestmark = pytest.mark.usefixtures("no_refusal_delay")
 

@@ -5,9 +5,9 @@ import ssl
 from aiohttp import ClientSession, TCPConnector
 
 from dynafs.cli.nodes.dev_certificate import prepare_certificate
-from tests.http.s3.conftest import TOKEN
 from tests.support.policy_documents import document, statement
 from tests.support.ports import free_port
+from tests.support.s3.servers import TOKEN
 
 OLD, NEW = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
 PROXIED, VERSION = {"X-Forwarded-Proto": "https"}, "X-Forwarded-TLS-Version"

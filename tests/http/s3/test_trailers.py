@@ -10,7 +10,7 @@ from dynafs.errors import DynafsError
 from dynafs.http.s3.chunked import ChunkedDecoder, ChunkSigner
 from dynafs.http.s3.errors import SignatureRefused
 from dynafs.http.s3.signature import EMPTY_SHA256, Scope, sign
-from tests.http.s3.raw_requests import Raw
+from tests.support.s3.raw_requests import Raw
 
 TRAILER = "x-amz-checksum-crc32:NSRBwg=="
 #: minio-go ends each trailer with LF, and then adds CRLF.

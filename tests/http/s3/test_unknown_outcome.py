@@ -6,7 +6,7 @@ from obstore.store import S3Store
 
 from dynafs.cluster.coordinator.commit import Committer
 from dynafs.errors import OutcomeUnknown
-from tests.http.s3.conftest import SECRET
+from tests.support.s3.servers import SECRET
 
 
 async def test_an_unknown_outcome_is_not_reported_as_already_exists(own, monkeypatch):

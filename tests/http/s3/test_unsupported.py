@@ -5,8 +5,8 @@ import re
 import botocore.session
 import pytest
 
-from tests.http.s3.conftest import refusal
-from tests.http.s3.raw_requests import Raw, signed
+from tests.support.s3.raw_requests import Raw, signed
+from tests.support.s3.servers import refusal
 
 LONG_AGO = {"If-Unmodified-Since": "Sat, 01 Jan 2000 00:00:00 GMT"}
 COPY = {"x-amz-copy-source": "bbb/k"}

@@ -10,9 +10,9 @@ from dynafs.client import DynafsClient
 from dynafs.core.files.website import Website
 from dynafs.errors import ServerRefused
 from dynafs.node import Node
-from tests.http.s3.conftest import SINGLE, S3Cluster
-from tests.suites.contract.policies import document, statement
+from tests.support.contract.policies import document, statement
 from tests.support.ports import free_port
+from tests.support.s3.servers import SINGLE, S3Cluster
 from tests.support.waiting import until_equal
 from tests.support.websites import DOCUMENTS, fetch
 

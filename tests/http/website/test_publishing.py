@@ -5,10 +5,10 @@ from io import BytesIO
 import pytest
 from aiohttp import ClientSession
 
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import TOKEN, refusal
+from tests.support.cli.in_process import dynafs
 from tests.support.encryption import shorten_settings_cache, turn_encryption_on
 from tests.support.local_cluster import shares_cluster
+from tests.support.s3.servers import TOKEN, refusal
 from tests.support.websites import DOCUMENTS, serving_sites
 
 pytestmark = shares_cluster

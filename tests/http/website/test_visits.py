@@ -2,11 +2,11 @@
 
 from functools import partial
 
-from tests.http.s3.conftest import TOKEN
-from tests.suites.contract.policies import document, statement
+from tests.support.contract.policies import document, statement
 from tests.support.encryption import turn_encryption_on
 from tests.support.local_cluster import shares_cluster
 from tests.support.overtaking import overtake
+from tests.support.s3.servers import TOKEN
 from tests.support.websites import CONSOLE, DOCUMENTS, DOMAIN, PAGES, fetch
 
 pytestmark = shares_cluster

@@ -17,8 +17,8 @@ from dynafs.local.storage.direct_io import ALIGNMENT_BYTES, BODY_SIZE_BYTES_MIN,
 from dynafs.local.storage.disk import ChunkPlace
 from dynafs.local.storage.posix_disk import PosixSegments
 from dynafs.local.storage.segments import SegmentFiles
-from tests.local.storage.test_segments import is_cached
 from tests.support.disks import PosixBox
+from tests.support.storage.page_cache import is_cached
 
 MIB = 1 << 20
 #: Sizes of the bodies of each append: from an aligned offset, with small neighbours, and larger than the buffer.

@@ -8,16 +8,9 @@ import shutil
 import pytest
 
 from dynafs.errors import ChunkCorrupt, StoreFull
-from tests.local.storage.test_failing_disk import put
+from tests.support.storage.failing_disks import failing, put
 
 DAMAGE = [errno.EIO, errno.EUCLEAN, errno.EBADMSG]
-
-
-def failing(number):
-    def call(*_):
-        raise OSError(number, os.strerror(number))
-
-    return call
 
 
 @pytest.mark.parametrize("number", DAMAGE)

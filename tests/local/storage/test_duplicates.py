@@ -10,8 +10,8 @@ import pytest
 
 from dynafs.core.wire.segments import ENTRY_HEADER_SIZE_BYTES, KEY_SIZE_BYTES_MAX, MAGIC, chunk_id_of
 from dynafs.errors import StoreError
-from tests.local.storage.test_disk_errors import failing
 from tests.support.compression import text
+from tests.support.storage.failing_disks import failing
 from tests.support.waiting import WAIT_S_MAX
 
 pytestmark = pytest.mark.everyday

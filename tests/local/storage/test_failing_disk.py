@@ -2,54 +2,16 @@
 
 import asyncio
 import os
-import resource
-import signal
 import threading
-from collections.abc import Iterator
-from contextlib import contextmanager
 from queue import SimpleQueue
 
 import pytest
 
 from dynafs.core.ring import LEAF_COUNT
-from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import StoreError, StoreFailed
-from dynafs.local.storage import LocalStore
 from dynafs.local.storage.disk import Batch
+from tests.support.storage.failing_disks import failing_writes, put, until_written
 from tests.support.waiting import WAIT_S_MAX, until, until_equal
-
-UPLOAD = b"u" * 16
-
-
-@contextmanager
-def failing_writes() -> Iterator[None]:
-    """Make the operating system fail every write after the first byte of a file."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
-    before = signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
-    resource.setrlimit(resource.RLIMIT_FSIZE, (1, hard))
-    try:
-        yield
-    finally:
-        resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
-        signal.signal(signal.SIGXFSZ, before)
-
-
-async def put(store: LocalStore, body: bytes) -> bytes:
-    chunk_id = chunk_id_of(body)
-    await store.put_chunk(chunk_id, UPLOAD, b"b\0p", body)
-    return chunk_id
-
-
-async def until_written(store: LocalStore, key: bytes) -> None:
-    """Retry a write until the store accepts it."""
-    async with asyncio.timeout(WAIT_S_MAX):
-        while True:
-            try:
-                await store.put_record(key, b"after")
-            except StoreError:
-                await asyncio.sleep(0.05)
-            else:
-                return
 
 
 async def test_store_goes_on_when_the_disk_takes_writes_again(posix_box, events: list[dict]) -> None:

@@ -14,9 +14,9 @@ from dynafs.local.storage.position_file import PositionFile
 from dynafs.local.storage.posix_disk import PosixSegments
 from dynafs.local.storage.recovery import scan_segment
 from dynafs.sim.environment.loop import run_virtually
-from tests.local.storage.test_store import put
 from tests.support.disks import SimBox
 from tests.support.overtaking import overtake
+from tests.support.storage.contents import put
 
 pytestmark = pytest.mark.everyday
 

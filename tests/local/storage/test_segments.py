@@ -1,15 +1,13 @@
 """Segment files on a real file system."""
 
-import ctypes
-import mmap
 from pathlib import Path
 
 import pytest
 
-from dynafs.local.storage.disk import ChunkPlace
 from dynafs.local.storage.posix_disk import PosixSegments
 from dynafs.local.storage.segment_writer import EVICTED_SIZE_BYTES_MIN
 from dynafs.local.storage.segments import PREALLOCATED_SIZE_BYTES, SegmentFiles
+from tests.support.storage.page_cache import is_cached
 
 pytestmark = pytest.mark.everyday
 
@@ -52,20 +50,6 @@ def test_next_append_after_closing_has_room_of_its_own(tmp_path: Path) -> None:
     sizes = {path.name: (path.stat().st_size, allocated_bytes(path)) for path in tmp_path.glob("*.segment")}
     assert len(sizes) == 3
     assert all(size == 2004 and allocated < 1 << 20 for size, allocated in sizes.values()), sizes
-
-
-def is_cached(directory: Path, place: ChunkPlace) -> bool:
-    """Return whether a place is completely in the page cache. A read with RWF_NOWAIT would not tell: it starts a
-    read-ahead, and succeeds if the device is quicker than this thread."""
-    with (
-        (directory / f"{place.segment:08}.segment").open("rb") as file,
-        mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_COPY) as mapped,
-    ):
-        pages = ctypes.create_string_buffer(-(-len(mapped) // mmap.PAGESIZE))
-        address = ctypes.c_void_p(ctypes.addressof(ctypes.c_char.from_buffer(mapped)))
-        assert ctypes.CDLL(None).mincore(address, ctypes.c_size_t(len(mapped)), pages) == 0
-    first, last = place.offset // mmap.PAGESIZE, (place.offset + place.size_bytes - 1) // mmap.PAGESIZE
-    return all(page & 1 for page in pages.raw[first : last + 1])
 
 
 def test_large_bodies_are_evicted_and_cached_again_by_reads(tmp_path: Path) -> None:

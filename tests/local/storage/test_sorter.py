@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from dynafs.errors import StoreFailed
-from tests.local.storage.test_failing_disk import failing_writes
+from tests.support.storage.failing_disks import failing_writes
 
 
 def random_rows(count):

@@ -11,10 +11,9 @@ import pytest
 from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import ChunkCorrupt, ChunkMismatch, ChunkMissing
 from dynafs.local.storage import LocalStore
+from tests.support.storage.contents import UPLOAD, put
 
 pytestmark = pytest.mark.everyday
-
-UPLOAD = b"u" * 16
 
 
 async def with_a_rotten_chunk(box) -> tuple[LocalStore, bytes, bytes]:
@@ -26,12 +25,6 @@ async def with_a_rotten_chunk(box) -> tuple[LocalStore, bytes, bytes]:
     with pytest.raises(ChunkCorrupt):
         await store.read_chunk(chunk_id)
     return store, body, chunk_id
-
-
-async def put(store, body: bytes, upload: bytes = UPLOAD) -> bytes:
-    chunk_id = chunk_id_of(body)
-    await store.put_chunk(chunk_id, upload, b"b\0p", body)
-    return chunk_id
 
 
 async def test_chunks_and_records_survive_reopening(box) -> None:

@@ -28,8 +28,8 @@ from dynafs.local.storage.position_file import PositionFile
 from dynafs.local.storage.posix_disk import PosixSegments
 from dynafs.local.storage.progress import run_key
 from dynafs.local.storage.remains import Remains
-from tests.local.storage.test_store import put
 from tests.support.disks import SETTINGS
+from tests.support.storage.contents import put
 from tests.support.synced_files import SyncedFiles
 from tests.support.waiting import until
 

@@ -6,7 +6,7 @@ import shutil
 import pytest
 
 from dynafs.client import DynafsClient
-from tests.suites.recovery.test_full_disk import disk, fill  # noqa: F401
+from tests.support.recovery.full_disks import disk, fill  # noqa: F401
 from tests.support.waiting import until
 
 NAME = "x" * 1000

@@ -7,8 +7,8 @@ import json
 import pytest
 
 from dynafs.http.access import audit
-from tests.http.clocks import stop_clock
-from tests.http.test_audit import RIGHT, TOKEN
+from tests.support.controlled_clocks import stop_clock
+from tests.support.native.access import RIGHT, TOKEN
 from tests.support.ports import free_port
 
 NAME = "x" * 1000

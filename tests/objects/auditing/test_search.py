@@ -14,9 +14,9 @@ from dynafs.config.time_limits import TimeLimits
 from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.errors import DynafsError, ServerRefused
 from dynafs.node import Node
-from tests.cli.in_process import dynafs
-from tests.cluster.membership.test_introduction import newcomer
+from tests.support.cli.in_process import dynafs
 from tests.support.clocks import let_time_pass
+from tests.support.operating.new_nodes import newcomer
 from tests.support.waiting import until, until_equal
 
 TOKEN = "a-token-of-good-length"

@@ -11,9 +11,9 @@ from dynafs.core.files import BucketPolicy
 from dynafs.core.files.write_condition import WriteCondition
 from dynafs.errors import DynafsError, Forbidden, NotSafe, PreconditionFailed, ReadQuorumLost
 from dynafs.objects.catalog import access_keys, policies
-from tests.cluster.membership.test_introduction import newcomer
-from tests.objects.catalog.test_versioning_switch import formats, services_of
 from tests.support.lost_nodes import request
+from tests.support.operating.new_nodes import newcomer
+from tests.support.operating.node_state import formats, services_of
 from tests.support.policy_documents import document, key_document, statement
 from tests.support.waiting import until, until_equal
 

@@ -19,22 +19,14 @@ from dynafs.core.files.versioning import (
 )
 from dynafs.core.quorum import QuorumPolicy
 from dynafs.errors import BucketExists, BucketStateInvalid, NotSafe, WriteQuorumLost
-from dynafs.local.storage.directory import read_identity
-from tests.background.rebalance.test_more_copies import commit, stage_joins
 from tests.support.local_cluster import REQUEST_S
 from tests.support.lost_nodes import change_ring, request
+from tests.support.operating.new_nodes import commit, stage_joins
+from tests.support.operating.node_state import formats, services_of
 from tests.support.waiting import until
 
 OFF, ENABLED, SUSPENDED = VersioningMode
 NAME, STRONG = FileName("demo", "f"), BucketPolicy(r=2, w=2, chunk_size_bytes=4 << 20)
-
-
-def services_of(cluster):
-    return [node.services for node in cluster.nodes.values()]
-
-
-def formats(cluster):
-    return {name: read_identity(cluster.path / name, "test", name).format for name in cluster.nodes}
 
 
 async def put(cluster, at="n1", data=b"x"):

@@ -8,8 +8,8 @@ from itertools import pairwise
 
 import pytest
 
-from tests.http.s3.conftest import SINGLE
 from tests.support.file_requests import get, put
+from tests.support.s3.servers import SINGLE
 from tests.support.waiting import until
 
 KIB, MIB = 1 << 10, 1 << 20

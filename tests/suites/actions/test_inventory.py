@@ -10,7 +10,7 @@ from fsspec.asyn import AsyncFileSystem
 from dynafs.cli.main import app
 from dynafs.filesystem import DynafsFileSystem
 from dynafs.http import page
-from tests.suites.actions import operator_table, table
+from tests.support.actions import operator_table, table
 
 pytestmark = pytest.mark.everyday
 

@@ -13,8 +13,8 @@ from dynafs.core.access import AccessKey
 from dynafs.core.files import FileName
 from dynafs.core.ring import file_hash
 from dynafs.http.s3.server import S3Server
-from tests.http.test_blind_writes import put, writes
 from tests.support.local_cluster import SECRET, LocalCluster
+from tests.support.native.writes import put, writes
 from tests.support.one_shot import one_shot_session
 from tests.support.ports import free_port
 from tests.support.proxy import Proxy

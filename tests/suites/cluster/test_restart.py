@@ -7,7 +7,7 @@ from pathlib import Path
 
 import aiohttp
 
-from tests.cli.test_commands import dynafs
+from tests.support.cli.own_process import dynafs
 from tests.support.lost_nodes import wait_for
 from tests.support.processes import PatientCluster
 from tests.support.stored_files import command, running

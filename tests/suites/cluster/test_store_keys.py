@@ -9,12 +9,12 @@ import sys
 import pytest
 
 from dynafs.client import DynafsClient
-from tests.cli.in_process import dynafs
-from tests.suites.recovery.test_rollback import restore, snapshot
 from tests.support import dying_node, patience
+from tests.support.cli.in_process import dynafs
 from tests.support.lost_nodes import request, run, wait_for
 from tests.support.policy_documents import document, statement
 from tests.support.processes import ProcessCluster
+from tests.support.recovery.snapshots import restore, snapshot
 from tests.support.stored_files import read_back, store
 
 FILES = {f"f{number}": os.urandom(size) for number, size in enumerate((100, 1000, 5000, 200_000, 300_000))}

@@ -7,11 +7,11 @@ from dynafs.api.spec import BucketSpec, Spec
 from dynafs.client import DynafsClient
 from dynafs.core.files.lifecycle import RULES_MAX, Lifecycle, LifecycleRule
 from dynafs.errors import ServerRefused
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import TOKEN
-from tests.suites.contract.deployment import deploy
-from tests.suites.contract.receiver import receiver
+from tests.support.cli.in_process import dynafs
+from tests.support.contract.deployment import deploy
+from tests.support.contract.receiver import receiver
 from tests.support.releases import release, run_released
+from tests.support.s3.servers import TOKEN
 
 PRUNE = "apply", "-f", "-", "--prune", "--yes"
 NEWER = """

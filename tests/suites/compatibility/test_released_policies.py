@@ -4,9 +4,9 @@ import pytest
 from aiohttp import ClientSession
 
 from dynafs.client import NotificationRule
-from tests.suites.contract.deployment import deploy
-from tests.suites.contract.policies import document, statement
-from tests.suites.contract.receiver import receiver
+from tests.support.contract.deployment import deploy
+from tests.support.contract.policies import document, statement
+from tests.support.contract.receiver import receiver
 from tools.bench.s3_requests import Signer
 
 

@@ -3,22 +3,13 @@
 A module runs in the event loop of its nodes: `pytestmark = pytest.mark.asyncio(loop_scope="module")`.
 """
 
-from collections.abc import AsyncIterator
-
 import pytest
 import pytest_asyncio
 
-from tests.suites.contract.deployment import KINDS, Deployment, deploy
+from tests.support.contract.deployment import KINDS, Deployment
+from tests.support.contract.fixtures import deployment
 
-
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def deployment(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Deployment]:
-    """Return three running nodes."""
-    with pytest.MonkeyPatch.context() as patch:
-        patch.delenv("AWS_PROFILE", raising=False)
-        patch.setattr("dynafs.local.observe.audit_file.FLUSH_INTERVAL_S", 0.02)
-        async with deploy(tmp_path_factory.mktemp("contract")) as running:
-            yield running
+__all__ = ["deployment"]
 
 
 @pytest.fixture(params=KINDS)

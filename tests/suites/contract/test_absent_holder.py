@@ -13,10 +13,10 @@ from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from dynafs.local.observe import metrics
 from dynafs.objects.contents.claims import BATCH_CHUNKS_MAX
-from tests.http.s3.conftest import S3Client, refusal
-from tests.suites.contract.deployment import deploy
 from tests.support.coding import pieces, turn_code_on
+from tests.support.contract.deployment import deploy
 from tests.support.ports import free_port
+from tests.support.s3.servers import S3Client, refusal
 from tests.support.waiting import until, until_equal
 
 MIB = 1 << 20

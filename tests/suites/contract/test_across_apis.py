@@ -24,11 +24,11 @@ from aiohttp import ClientSession
 from yarl import URL
 
 from dynafs.api.files import ListedFile
-from tests.http.s3.conftest import TOKEN, refusal
-from tests.suites.contract.deployment import CHUNK_SIZE_BYTES, KINDS, deploy
-from tests.suites.contract.programs import command, contents, filesystem, rclone
 from tests.suites.contract.writers import S3_PART_SIZE_BYTES, WRITERS, Written, by_s3_multipart
+from tests.support.contract.deployment import CHUNK_SIZE_BYTES, KINDS, deploy
+from tests.support.contract.programs import command, contents, filesystem, rclone
 from tests.support.missing import skip_unless_ci
+from tests.support.s3.servers import TOKEN, refusal
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

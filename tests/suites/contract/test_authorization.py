@@ -6,8 +6,8 @@ import pytest
 import pytest_asyncio
 
 from dynafs.core.access import Action
-from tests.suites.contract.policies import bucket_policy, on_path, refused
-from tests.suites.contract.write_requests import ALL, Attempt, copy, fast_path, native, s3, s3_copy, s3_tagging
+from tests.support.contract.policies import bucket_policy, on_path, refused
+from tests.support.contract.write_requests import ALL, Attempt, copy, fast_path, native, s3, s3_copy, s3_tagging
 
 pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]
 

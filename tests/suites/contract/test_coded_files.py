@@ -9,11 +9,11 @@ import zipfile
 import pytest
 import pytest_asyncio
 
-from tests.http.s3.conftest import refusal
-from tests.suites.contract.deployment import deploy
-from tests.suites.contract.programs import filesystem
 from tests.suites.contract.writers import S3_PART_SIZE_BYTES, WRITERS, by_s3_multipart
 from tests.support.coding import convert, pieces, turn_code_off, turn_code_on
+from tests.support.contract.deployment import deploy
+from tests.support.contract.programs import filesystem
+from tests.support.s3.servers import refusal
 from tests.support.waiting import until_equal
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

@@ -3,9 +3,9 @@
 import pytest
 import pytest_asyncio
 
-from tests.suites.contract.deployment import deploy
-from tests.suites.contract.policies import bucket_policy, document, refused, statement
-from tests.suites.contract.write_requests import native, s3
+from tests.support.contract.deployment import deploy
+from tests.support.contract.policies import bucket_policy, document, refused, statement
+from tests.support.contract.write_requests import native, s3
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

@@ -4,9 +4,9 @@ import pytest
 import pytest_asyncio
 from aiohttp import ClientSession
 
-from tests.suites.contract.deployment import deploy
-from tests.suites.contract.policies import bucket_policy, refused, statement
-from tests.suites.contract.write_requests import WITH_CONTENTS, Attempt, copy, fast_path, native, s3, s3_post
+from tests.support.contract.deployment import deploy
+from tests.support.contract.policies import bucket_policy, refused, statement
+from tests.support.contract.write_requests import WITH_CONTENTS, Attempt, copy, fast_path, native, s3, s3_post
 from tests.support.history import moment
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

@@ -12,10 +12,10 @@ from aiohttp import ClientSession
 from dynafs.client import DynafsClient
 from dynafs.errors import RequestInvalid
 from dynafs.filesystem import DynafsFileSystem
-from tests.suites.contract.deployment import deploy
-from tests.suites.contract.policies import bucket_policy, document, on_path, refused, statement
-from tests.suites.contract.programs import command, contents
-from tests.suites.contract.write_requests import WITH_CONTENTS, Attempt, copy, fast_path, native, s3, s3_copy
+from tests.support.contract.deployment import deploy
+from tests.support.contract.policies import bucket_policy, document, on_path, refused, statement
+from tests.support.contract.programs import command, contents
+from tests.support.contract.write_requests import WITH_CONTENTS, Attempt, copy, fast_path, native, s3, s3_copy
 from tests.support.history import moment
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

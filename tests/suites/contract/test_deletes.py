@@ -13,8 +13,8 @@ from dynafs.client.requests import retries
 from dynafs.cluster.coordinator.batch_delete import BatchDeleter
 from dynafs.errors import RequestInvalid, ServerRefused, ServerUnreachable
 from dynafs.http.access import rate_limits
-from tests.suites.contract.deployment import deploy
-from tests.suites.contract.policies import bucket_policy, on_path, statement
+from tests.support.contract.deployment import deploy
+from tests.support.contract.policies import bucket_policy, on_path, statement
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

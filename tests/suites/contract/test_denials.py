@@ -14,10 +14,10 @@ from aiohttp import ClientSession, FormData
 
 from dynafs.http.native.route_table import ROUTES
 from dynafs.http.s3.router import OPERATIONS
-from tests.suites.contract.deployment import deploy
-from tests.suites.contract.policies import document, on_path, statement
-from tests.suites.contract.sessions import Temporary, issued
-from tests.suites.contract.write_requests import native
+from tests.support.contract.deployment import deploy
+from tests.support.contract.policies import document, on_path, statement
+from tests.support.contract.sessions import Temporary, issued
+from tests.support.contract.write_requests import native
 from tests.support.history import moment
 from tools.bench.s3_requests import Signer
 

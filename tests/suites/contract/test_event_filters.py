@@ -9,10 +9,9 @@ import pytest_asyncio
 from dynafs.client import NotificationRule
 from dynafs.core.files.notifications import CREATED, SETTING
 from dynafs.errors import ServerRefused
-from tests.cli.in_process import dynafs
-from tests.suites.contract.receiver import receiver
-from tests.suites.contract.test_listening import status_of, take
-from tests.suites.contract.test_notifications import put_rules, queue
+from tests.support.cli.in_process import dynafs
+from tests.support.contract.events import put_rules, queue, status_of, take
+from tests.support.contract.receiver import receiver
 from tests.support.waiting import until_equal
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

@@ -13,11 +13,11 @@ from dynafs.core.access import Right
 from dynafs.errors import DynafsError
 from dynafs.http.native.route_table import ROUTES
 from dynafs.http.s3.router import OPERATIONS
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import TOKEN, refusal
-from tests.suites.contract.deployment import CHUNK_SIZE_BYTES, deploy
-from tests.suites.contract.policies import bucket_policy, document, statement
+from tests.support.cli.in_process import dynafs
+from tests.support.contract.deployment import CHUNK_SIZE_BYTES, deploy
+from tests.support.contract.policies import bucket_policy, document, statement
 from tests.support.history import moment
+from tests.support.s3.servers import TOKEN, refusal
 from tools.bench.s3_requests import Signer
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

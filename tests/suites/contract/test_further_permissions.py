@@ -14,9 +14,9 @@ from botocore.config import Config
 from dynafs.api.spec import BucketSpec, Spec
 from dynafs.core.access import Action
 from dynafs.errors import PublicAccessBlocked, ServerRefused
-from tests.suites.contract.deployment import deploy
-from tests.suites.contract.policies import bucket_policy, document, refused, statement
-from tests.suites.contract.write_requests import native, s3
+from tests.support.contract.deployment import deploy
+from tests.support.contract.policies import bucket_policy, document, refused, statement
+from tests.support.contract.write_requests import native, s3
 from tests.support.overtaking import precede
 
 pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]

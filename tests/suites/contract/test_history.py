@@ -15,10 +15,10 @@ from dynafs.api.keys import UrlToSign
 from dynafs.api.uploads import NewUpload
 from dynafs.client import DefaultRetention, DynafsClient, RetentionMode
 from dynafs.errors import RequestInvalid, ServerUnreachable
-from tests.http.s3.conftest import TOKEN
-from tests.suites.contract.programs import command, filesystem
-from tests.suites.contract.write_requests import WITH_CONTENTS, Attempt, Refused, native, s3
+from tests.support.contract.programs import command, filesystem
+from tests.support.contract.write_requests import WITH_CONTENTS, Attempt, Refused, native, s3
 from tests.support.history import code_of, current, history, moment
+from tests.support.s3.servers import TOKEN
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 module_fixture = pytest_asyncio.fixture(scope="module", loop_scope="module")

@@ -12,35 +12,20 @@ from dynafs.client import DynafsClient
 from dynafs.core.files.notifications import DELETE, PUT, REMOVED
 from dynafs.errors import ServerRefused
 from dynafs.objects.events.event import Event
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import TOKEN
-from tests.suites.contract.deployment import deploy
-from tests.suites.contract.policies import bucket_policy, document, on_path, statement
-from tests.suites.contract.receiver import running_mc
-from tests.suites.contract.sessions import issued
+from tests.support.cli.in_process import dynafs
+from tests.support.contract.deployment import deploy
+from tests.support.contract.events import client_of, status_of, take
+from tests.support.contract.policies import bucket_policy, document, on_path, statement
+from tests.support.contract.receiver import running_mc
+from tests.support.contract.sessions import issued
+from tests.support.s3.servers import TOKEN
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 
-def client_of(deployment, node):
-    return DynafsClient(deployment.cluster.url(node), TOKEN, is_ring_aware=False)
-
-
 def feed_of(deployment, node):
     return deployment.cluster.nodes[node].services.event_feed
-
-
-async def take(events, count):
-    async with asyncio.timeout(30):
-        return [await anext(events) for _ in range(count)]
-
-
-async def status_of(watch):
-    with pytest.raises(ServerRefused) as caught:
-        async with watch:
-            pass
-    return caught.value.status
 
 
 async def test_writes_through_every_node_arrive_once_and_filtered(deployment):

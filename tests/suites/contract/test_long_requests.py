@@ -20,10 +20,10 @@ from dynafs.api.uploads import NewUpload
 from dynafs.core.access import ANONYMOUS_ID
 from dynafs.http.connections.feeder import Feeder
 from dynafs.objects.gateway.deletion import BATCHED_FILES_MAX
-from tests.suites.contract.deployment import CHUNK_SIZE_BYTES
-from tests.suites.contract.policies import document, on_path, refused
-from tests.suites.contract.sessions import issued
-from tests.suites.contract.write_requests import (
+from tests.support.contract.deployment import CHUNK_SIZE_BYTES
+from tests.support.contract.policies import document, on_path, refused
+from tests.support.contract.sessions import issued
+from tests.support.contract.write_requests import (
     Attempt,
     copy,
     form,

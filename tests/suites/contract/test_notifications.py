@@ -9,11 +9,12 @@ from aiohttp import ClientSession
 from dynafs.client import DynafsClient, NotificationRule
 from dynafs.core.files.notifications import CHANGING, CREATED
 from dynafs.errors import ServerRefused
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import SINGLE, TOKEN, refusal
-from tests.suites.contract.deployment import deploy
-from tests.suites.contract.receiver import receiver, running_mc
+from tests.support.cli.in_process import dynafs
+from tests.support.contract.deployment import deploy
+from tests.support.contract.events import put_rules, queue
+from tests.support.contract.receiver import receiver, running_mc
 from tests.support.local_cluster import LocalCluster
+from tests.support.s3.servers import SINGLE, TOKEN, refusal
 from tests.support.waiting import until, until_equal
 from tools.bench.s3_requests import Signer
 
@@ -31,16 +32,6 @@ async def hook(deployment):
         yield found
         for target in await deployment.admin.client.targets():
             await deployment.admin.client.remove_target(target.name, force=True)
-
-
-def queue(arn, *filters, **fields):
-    rules = [{"Name": name, "Value": value} for name, value in filters]
-    return {"QueueArn": arn, "Events": [CREATED], "Filter": {"Key": {"FilterRules": rules}}, **fields}
-
-
-def put_rules(user, bucket, *queues, **others):
-    given = {"QueueConfigurations": queues, **others}
-    return user.s3.put_bucket_notification_configuration(Bucket=bucket, NotificationConfiguration=given)
 
 
 async def put_through_all(deployment, bucket, *patterns):

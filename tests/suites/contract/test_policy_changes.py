@@ -6,8 +6,8 @@ from aiohttp import ClientSession
 
 from dynafs.api.spec import BucketSpec, KeySpec, Spec
 from dynafs.core.access.key import ROOT_KEY
-from tests.cli.in_process import dynafs
-from tests.suites.contract.deployment import deploy
+from tests.support.cli.in_process import dynafs
+from tests.support.contract.deployment import deploy
 from tests.support.policy_documents import document, key_document, statement
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

@@ -13,8 +13,8 @@ from dynafs.client import DynafsClient
 from dynafs.core.access.policy.document import POLICY_SIZE_BYTES_MAX
 from dynafs.errors import Overloaded, ServerRefused
 from dynafs.objects.catalog.access_keys import LIFETIME_S
-from tests.cli.in_process import dynafs
-from tests.suites.contract.deployment import deploy
+from tests.support.cli.in_process import dynafs
+from tests.support.contract.deployment import deploy
 from tests.support.policy_documents import ARN, document, statement
 
 FILE = "dir/f"

@@ -11,11 +11,11 @@ from botocore.exceptions import ClientError
 
 from dynafs.core.access import sign_url
 from dynafs.errors import ServerRefused
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import S3Client
-from tests.suites.contract.deployment import deploy
-from tests.suites.contract.policies import bucket_policy, document, refused, statement
-from tests.suites.contract.write_requests import WITH_CONTENTS, Attempt, native, s3, s3_post
+from tests.support.cli.in_process import dynafs
+from tests.support.contract.deployment import deploy
+from tests.support.contract.policies import bucket_policy, document, refused, statement
+from tests.support.contract.write_requests import WITH_CONTENTS, Attempt, native, s3, s3_post
+from tests.support.s3.servers import S3Client
 
 pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]
 

@@ -14,10 +14,10 @@ from botocore.exceptions import ClientError
 
 from dynafs.api.keys import KeyGrant
 from dynafs.client import DynafsClient
-from tests.cli.in_process import dynafs
-from tests.suites.contract.deployment import deploy
-from tests.suites.contract.policies import bucket_policy, document, on_path, statement
-from tests.suites.contract.sessions import Temporary, assume, boto, issued
+from tests.support.cli.in_process import dynafs
+from tests.support.contract.deployment import deploy
+from tests.support.contract.policies import bucket_policy, document, on_path, statement
+from tests.support.contract.sessions import Temporary, assume, boto, issued
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

@@ -9,8 +9,8 @@ from aiohttp import ClientSession, ClientTimeout, FormData
 from botocore.credentials import Credentials
 
 from dynafs.mirror.s3.fast_path import FastPath
-from tests.http.s3.conftest import S3Client
-from tests.suites.contract.deployment import deploy
+from tests.support.contract.deployment import deploy
+from tests.support.s3.servers import S3Client
 from tests.support.waiting import until
 
 MIB = 1 << 20

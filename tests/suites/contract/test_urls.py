@@ -8,7 +8,7 @@ import pytest
 from aiohttp import ClientSession, FormData
 from yarl import URL
 
-from tests.suites.contract.write_requests import native
+from tests.support.contract.write_requests import native
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 PATHS = ["a/../b", "../b", "./b", "a/./b", "a/..", "b/.", "/b", "a//b", "a/%2e%2e/b", "a\\..\\b", "b?c#d", "a/b/"]

@@ -11,11 +11,11 @@ from dynafs.cluster.coordinator.commit import UNSTAMPED
 from dynafs.core.files import Version, VersionKind
 from dynafs.core.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.core.files.write_condition import WriteCondition
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import SINGLE
-from tests.suites.contract.deployment import TOKEN, deploy
-from tests.suites.contract.receiver import receiver
+from tests.support.cli.in_process import dynafs
+from tests.support.contract.deployment import TOKEN, deploy
+from tests.support.contract.receiver import receiver
 from tests.support.local_cluster import LocalCluster
+from tests.support.s3.servers import SINGLE
 from tests.support.waiting import until
 
 PATH, RECORD = "T0KEN-in-the-path", b".targets\0all"

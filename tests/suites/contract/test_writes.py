@@ -9,8 +9,8 @@ from yarl import URL
 
 from dynafs.api.headers import CONTEXT
 from dynafs.core.files.manifest import FILE_CHUNKS_MAX
-from tests.suites.contract.deployment import CHUNK_SIZE_BYTES, KINDS
-from tests.suites.contract.write_requests import ALL, NATIVE, WITH_CONTENTS, Attempt, Refused, native, s3_tagging
+from tests.support.contract.deployment import CHUNK_SIZE_BYTES, KINDS
+from tests.support.contract.write_requests import ALL, NATIVE, WITH_CONTENTS, Attempt, Refused, native, s3_tagging
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 KEEP_BOTH = pytest.mark.parametrize("kind", ["keep-both"])

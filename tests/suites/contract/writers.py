@@ -8,8 +8,8 @@ from typing import NamedTuple
 from aiohttp import ClientSession, FormData, MultipartWriter
 
 from dynafs.api.uploads import NewUpload
-from tests.suites.contract.deployment import Deployment
-from tests.suites.contract.programs import command, filesystem
+from tests.support.contract.deployment import Deployment
+from tests.support.contract.programs import command, filesystem
 
 #: Not what the names of the files suggest.
 TYPE = "application/x-survey"

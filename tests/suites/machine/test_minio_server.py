@@ -17,11 +17,11 @@ import pytest
 from botocore.exceptions import ClientError
 
 from dynafs.cli.nodes.dev_certificate import prepare_certificate
-from tests.cli.in_process import dynafs
-from tests.suites.repository.test_start_pages import follow
+from tests.support.cli.in_process import dynafs
 from tests.support.commands import PIPE, ROOT, start_command
 from tests.support.managed_node import port_variables, serving
 from tests.support.ports import free_port
+from tests.support.repository.shell_scripts import follow
 from tests.support.s3_logins import FIRST, SECOND, SECRET_CHANGED, s3_status
 from tests.support.waiting import until
 

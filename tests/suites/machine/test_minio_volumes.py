@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.suites.repository.test_start_pages import follow
+from tests.support.repository.shell_scripts import follow
 from tools.checkout import ROOT
 
 #: Where Docker keeps a volume that the image declares, and that nobody has named.

@@ -10,22 +10,13 @@ from dynafs.config.obstacles import lack_of_inodes
 from dynafs.errors import DynafsError
 from tests.support.commands import start_command
 from tests.support.confinement import UNPRIVILEGED, mounted
+from tests.support.operating.single_disk import BODY, OTHER_USER, read, start, store
 from tests.support.waiting import until
 
-BODY, OTHER_USER = os.urandom(300_000), 65534
 DESTRUCTIVE = re.compile(
     "from-scratch|rebuild-index|restore|replace|init-disk|delete(?!d data)|damaged|missing|has failed| failed  "
 )
 as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
-
-
-async def start(box, data):
-    await box.start([data], event="node.login")
-
-
-async def store(box, name="file", body=BODY):
-    async with box.client() as client:
-        await client.put("bucket", name, body)
 
 
 async def is_stored(box, name):
@@ -34,11 +25,6 @@ async def is_stored(box, name):
     except DynafsError:
         return False
     return True
-
-
-async def read(box):
-    async with box.client() as client:
-        return await client.get("bucket", "file")
 
 
 async def stopped_node(box, data):

@@ -4,8 +4,8 @@ import pytest
 
 from dynafs.errors import StoreRefused
 from dynafs.local.storage.other_stores import check_no_other_store
-from tests.suites.machine.test_obstacles import BODY, read, start, store
 from tests.support.commands import start_command
+from tests.support.operating.single_disk import BODY, read, start, store
 from tests.support.waiting import until
 
 

@@ -8,10 +8,10 @@ import sys
 
 from dynafs.cli.operating.census import take_census
 from dynafs.local.storage.directory import is_in_use
-from tests.http.s3.conftest import S3Client
 from tests.support.commands import ROOT
 from tests.support.machines import check_files, data_options, write_files
 from tests.support.ports import free_port
+from tests.support.s3.servers import S3Client
 from tests.support.waiting import until, until_equal
 from tests.support.websites import fetch
 

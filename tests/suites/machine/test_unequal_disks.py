@@ -5,7 +5,7 @@ import os
 import pytest
 
 from dynafs.client import DynafsClient
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.local_cluster import LocalCluster
 from tests.support.machines import check_files, write_files
 from tests.support.waiting import until, until_equal

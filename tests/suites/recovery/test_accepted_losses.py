@@ -4,8 +4,10 @@ import os
 
 import pytest
 
-from tests.cli.in_process import dynafs
-from tests.suites.recovery.test_lost_files import (
+from tests.support import coding
+from tests.support.cli.in_process import dynafs
+from tests.support.lost_nodes import request, run, wait_for
+from tests.support.recovery.lost_files import (
     FILES,
     SMALL_SEGMENTS,
     assert_readable,
@@ -17,12 +19,9 @@ from tests.suites.recovery.test_lost_files import (
     status,
     until_status,
 )
-from tests.support import coding
-from tests.support.lost_nodes import request, run, wait_for
+from tests.support.recovery.orphans import ALONE
 from tests.support.stored_files import flip
 from tests.support.waiting import until
-
-ALONE = {"count": 1, "n": 1, "r": 1, "w": 1}
 
 
 async def start_locked(cluster, options=""):

@@ -1,6 +1,5 @@
 """Index checkpoints of a node that keeps the only copy."""
 
-import asyncio
 import os
 import shutil
 from contextlib import closing
@@ -14,28 +13,16 @@ from dynafs.local.ports.progress import Doubt
 from dynafs.local.storage.checkpoints import CheckpointWriter, checkpoints_in
 from dynafs.local.storage.directory import DataDirectory
 from dynafs.local.storage.index.rocks_index import RocksIndex
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.file_requests import get
 from tests.support.live_files import copy_live, current_manifest
 from tests.support.processes import NodeEnded
-from tests.support.stored_files import WAIT_S_MAX, flip, read_back, ring_check, running, store
+from tests.support.recovery.checkpoints import checkpoints, take_checkpoint
+from tests.support.stored_files import flip, read_back, ring_check, running, store
 from tests.support.waiting import until
 
 HEALING = {"collection_interval_s": 0.2, "collection_grace_s": 1.0, "compaction_interval_s": 0.3}
 FILES = {"small": os.urandom(20_000), "large": os.urandom(200_000)}
-
-
-def checkpoints(data):
-    return sorted(data.glob("checkpoints/2*"))
-
-
-async def take_checkpoint(cluster) -> str:
-    """Run the job and return its error."""
-    async with DynafsClient(cluster.url("n1")) as client, asyncio.timeout(WAIT_S_MAX):
-        await client.act_on_job("checkpoint", "start")
-        while (job := await client.job("checkpoint")).state != "idle":
-            await asyncio.sleep(0.02)
-    return job.last_error
 
 
 async def test_damaged_index_is_restored_after_compaction(tmp_path, session) -> None:

@@ -10,9 +10,9 @@ from dynafs.core.wire.fragments import origin_of, pack_fragment, payload_of
 from dynafs.core.wire.segments import chunk_id_of
 from dynafs.local.storage.index_home import open_directory
 from dynafs.local.storage.offline_repair import rebuild_index, set_index_aside
-from tests.suites.recovery.test_export import export, files_in
 from tests.support.coding import pieces, turn_code_on
 from tests.support.compression import run_compaction
+from tests.support.recovery.exports import export, files_in
 from tests.support.stored_files import flip, store
 
 LARGE = os.urandom(600_001)

@@ -4,11 +4,11 @@ import os
 import shutil
 
 from dynafs.client import DynafsClient
-from tests.cli.in_process import dynafs
-from tests.suites.recovery.test_checkpoints import take_checkpoint
-from tests.suites.recovery.test_export import export, files_in
+from tests.support.cli.in_process import dynafs
 from tests.support.compression import text
 from tests.support.file_requests import get
+from tests.support.recovery.checkpoints import take_checkpoint
+from tests.support.recovery.exports import export, files_in
 from tests.support.stored_files import compact, read_back, running, store
 
 

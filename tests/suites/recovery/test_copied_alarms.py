@@ -3,9 +3,9 @@
 import shutil
 
 from dynafs.background.garbage_collection import backstop
-from tests.suites.recovery.test_lost_files import FILES, status, until_status
-from tests.suites.recovery.test_orphans import ALARM, ALONE, lose_records, started, states
 from tests.support.lost_nodes import run
+from tests.support.recovery.lost_files import FILES, status, until_status
+from tests.support.recovery.orphans import ALARM, ALONE, lose_records, started, states
 from tests.support.waiting import until
 
 

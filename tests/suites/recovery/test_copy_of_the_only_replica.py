@@ -5,10 +5,10 @@ import shutil
 
 import pytest
 
-from tests.suites.recovery.test_false_alarms import move
-from tests.suites.recovery.test_lost_files import FILES
 from tests.support.lost_nodes import wait_for
 from tests.support.processes import PatientCluster
+from tests.support.recovery.lost_files import FILES
+from tests.support.recovery.snapshots import move
 from tests.support.stored_files import store
 
 

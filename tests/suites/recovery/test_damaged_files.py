@@ -3,7 +3,7 @@
 import asyncio
 import os
 
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.file_requests import get
 from tests.support.stored_files import WAIT_S_MAX, flip, read_back, ring_check, running, store
 

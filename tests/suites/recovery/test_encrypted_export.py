@@ -6,9 +6,9 @@ from functools import partial
 
 from dynafs.api.uploads import NewUpload
 from dynafs.client import DynafsClient
-from tests.cli.in_process import dynafs
-from tests.suites.recovery.test_export import FILES, export, files_in
+from tests.support.cli.in_process import dynafs
 from tests.support.encrypted_files import CUSTOMER_KEY, MASTER_KEY, encrypting, once, put_with_customer_key
+from tests.support.recovery.exports import FILES, export, files_in
 
 
 async def test_files_are_decrypted_or_reported(tmp_path, monkeypatch):

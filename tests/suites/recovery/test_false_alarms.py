@@ -1,29 +1,20 @@
 """Crashes and moves raise no alarm, and an accepted loss raises no second one."""
 
 import os
-import shutil
 
 import pytest
 
 from dynafs.core.files import FileName
 from dynafs.core.wire.segments import chunk_id_of
-from tests.suites.recovery.test_lost_files import FILES, assert_readable, put, until_status
-from tests.suites.recovery.test_orphans import ALARM, ALONE, QUICK, leave_a_chunk, lose_records, started, until_orphans
-from tests.suites.recovery.test_undone_slips import crash, swap
 from tests.support.clocks import set_wall_clocks
 from tests.support.live_files import copy_live, drop_attributes
 from tests.support.lost_nodes import run, wait_for
+from tests.support.recovery.lost_files import FILES, NO_ALARM, assert_readable, put, until_status
+from tests.support.recovery.orphans import ALARM, ALONE, QUICK, leave_a_chunk, lose_records, started, until_orphans
+from tests.support.recovery.slips import crash, swap
+from tests.support.recovery.snapshots import move
 from tests.support.stored_files import read_back, running, store
 from tests.support.waiting import until
-
-#: Conditional writes wait for up to a minute after a resync.
-NO_ALARM = "^healthy|^warning.*this ends by itself"
-
-
-def move(data):
-    """Replace a data directory by its copy, as `cp -a` to another machine does."""
-    original = data.rename(data.with_suffix(".original"))
-    shutil.copytree(original, data, ignore=shutil.ignore_patterns("*.sock", "ballast"))
 
 
 @pytest.mark.parametrize(("count", "moved"), [(1, 1), (3, 1), (3, 3)])

@@ -12,9 +12,9 @@ from dynafs.admin.export.run import export_files
 from dynafs.client import DynafsClient
 from dynafs.core.files import FileName
 from dynafs.local.storage import posix_root
-from tests.background.rebalance.test_rebalancer import commit, post, wait_over
 from tests.support.file_requests import get, put
 from tests.support.live_files import copy_live
+from tests.support.operating.ring_requests import commit, post, wait_over
 from tests.support.waiting import WAIT_S_MAX, until
 
 HEALING = {

@@ -4,37 +4,20 @@ import asyncio
 import os
 import shutil
 import subprocess
-from contextlib import closing, suppress
-
-import pytest
+from contextlib import closing
 
 from dynafs.client import DynafsClient
 from dynafs.local.storage.ballast import Ballast
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.compression import text
 from tests.support.file_requests import put
+from tests.support.recovery.full_disks import delete, disk, fill, until_free, until_writable
 from tests.support.stored_files import WAIT_S_MAX, compact, read_back, ring_check, running, store
 from tests.support.waiting import until
 
+__all__ = ["disk"]
+
 HEALING = {"collection_interval_s": 0.5, "collection_grace_s": 2.0, "compaction_interval_s": 1.0}
-
-
-@pytest.fixture
-def disk(tmp_path):
-    """Return a file system of 64 MiB. The node's log is on it too."""
-    try:
-        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m", "tmpfs", tmp_path], check=True, capture_output=True)
-    except (OSError, subprocess.CalledProcessError):
-        pytest.skip("needs the right to mount a tmpfs")
-    yield tmp_path
-    subprocess.run(["umount", "--lazy", tmp_path], check=True)
-
-
-def fill(disk) -> None:
-    """Take every free byte, as another program would."""
-    with suppress(OSError), (disk / "other").open("ab", buffering=0) as file:
-        while True:
-            file.write(bytes(1 << 20))
 
 
 async def fill_at_once(disk, cluster) -> None:
@@ -49,33 +32,6 @@ async def fill_at_once(disk, cluster) -> None:
         with cluster.frozen("n1"):
             fill(disk)
         await client.act_on_job("compaction", "resume")
-
-
-async def delete(cluster, session, files, paths) -> None:
-    """Delete files. A write that races with the other program may fail, so each is retried."""
-    async with asyncio.timeout(WAIT_S_MAX):
-        for path in paths:
-            while (await session.delete(f"{cluster.url('n1')}/v1/files/demo/{path}")).status in (503, 507):
-                await asyncio.sleep(0.1)
-            assert (await session.head(f"{cluster.url('n1')}/v1/files/demo/{path}")).status == 404
-            del files[path]
-
-
-async def until_free(disk, size_bytes) -> None:
-    async with asyncio.timeout(WAIT_S_MAX):
-        while shutil.disk_usage(disk).free < size_bytes:
-            await asyncio.sleep(0.1)
-
-
-async def until_writable(cluster, session, files) -> None:
-    """Wait for an upload to succeed, and read all files. Usage can cross the mark again while compaction copies."""
-    body = os.urandom(100_000)
-    async with asyncio.timeout(WAIT_S_MAX):
-        while (status := await put(session, f"{cluster.url('n1')}/v1/files/demo/new", body)) == 507:
-            await asyncio.sleep(0.1)
-    assert status == 201
-    await ring_check(cluster, 0)
-    await read_back(cluster, files | {"new": body})
 
 
 async def test_deleting_a_third_of_the_files_frees_their_space(disk, session) -> None:

@@ -9,17 +9,11 @@ import pytest
 
 from dynafs.errors import StoreFull
 from dynafs.local.storage.index.rocks_index import RocksIndex
-from tests.suites.recovery.test_full_disk import disk, fill  # noqa: F401  a fixture
+from tests.support.recovery.full_disks import disk, fill  # noqa: F401  a fixture
+from tests.support.storage.contents import write
 from tests.support.store_rows import background_errors, rocks_family
 
 ROWS = {b"%02d" % number: os.urandom(150_000) for number in range(12)}
-
-
-def write(index, rows) -> None:
-    batch = index.batch()
-    for key, value in rows.items():
-        batch.put("records", key, value)
-    index.apply(batch)
 
 
 def retried(operation, *arguments):

@@ -10,7 +10,7 @@ import pytest
 
 from dynafs.errors import StoreRefused
 from dynafs.local.storage.index_home import move_index
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.file_requests import get, put
 from tests.support.processes import NodeEnded
 from tests.support.releases import release

@@ -6,7 +6,7 @@ import pytest
 
 from dynafs.errors import StoreRefused
 from dynafs.local.storage.index_home import open_directory
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.stored_files import read_back, store
 
 pytestmark = pytest.mark.everyday

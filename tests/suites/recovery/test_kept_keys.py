@@ -2,26 +2,16 @@
 
 import os
 import shutil
-from dataclasses import replace
 
 import pytest
 
-from dynafs.config.master_key import key_fingerprint
-from dynafs.core.files.file_key import wrap_key
-from dynafs.core.ring.store_keys import StoreKeys
-from dynafs.core.ring.transition import RingState
-from tests.suites.recovery.test_export import export, files_in
 from tests.support.encryption import ENCRYPTION, MASTER_KEY, MASTER_KEY_BYTES, turn_encryption_on
+from tests.support.recovery.exports import export, files_in
+from tests.support.recovery.store_keys import learn_from_earlier_release, wrapped_by
 from tests.support.stored_files import read_back, store
 
 FILES = {"small": os.urandom(100), "large": os.urandom(300_000)}
 NEW_KEY = os.urandom(32)
-
-
-def wrapped_by(master_key, *keys):
-    salts = [os.urandom(16) for _ in keys]
-    wrapped = tuple((salt, wrap_key(key, master_key, salt)) for salt, key in zip(salts, keys, strict=True))
-    return StoreKeys(wrapped, key_fingerprint(master_key), len(keys), is_for_all=True)
 
 
 async def started_with_files(make_cluster):
@@ -30,13 +20,6 @@ async def started_with_files(make_cluster):
     await turn_encryption_on(cluster, for_all=True)
     await store(cluster, FILES)
     return cluster
-
-
-async def learn_from_earlier_release(cluster, store_keys):
-    """Give all nodes a later state that says nothing of its descent."""
-    for node in cluster.nodes.values():
-        register = node.services.register
-        await register.learn(replace(RingState.first(node.ring).with_store_keys(store_keys), version=50))
 
 
 async def exported(cluster, tmp_path, master_key, *options):

@@ -2,7 +2,6 @@
 
 import json
 import os
-import random
 import shutil
 
 import pytest
@@ -10,71 +9,24 @@ import pytest
 from dynafs.local.storage.index_home import open_directory
 from dynafs.local.storage.offline_repair import rebuild_index
 from dynafs.local.storage.recovery import indexed_key
-from tests.admin.status.test_next_steps import follow
-from tests.cli.in_process import dynafs
 from tests.support import coding
 from tests.support.live_files import copy_live
 from tests.support.lost_nodes import request, run
+from tests.support.operating.advice import follow
+from tests.support.recovery.lost_files import (
+    FILES,
+    SMALL_SEGMENTS,
+    assert_readable,
+    lost,
+    lost_paths,
+    put,
+    restart,
+    run_job,
+    segments,
+    status,
+    until_status,
+)
 from tests.support.stored_files import flip
-from tests.support.waiting import until
-
-#: Each fills a segment file.
-FILES = {name: random.Random(name).randbytes(100_000) for name in "abc"}
-SMALL_SEGMENTS = {"segment_size_bytes_max": 64 << 10, "soft_mark": 1.0, "hard_mark": 1.0, "reserve_mark": 1.0}
-
-
-async def status(cluster, at="n1"):
-    """Return the verdict, all problems and the next step in one text."""
-    found = json.loads((await request(cluster, at, "/v1/status"))[1])
-    return " | ".join([found["verdict"], *(one["text"] for one in found["problems"]), f"Next: {found['next_step']}"])
-
-
-async def until_status(cluster, verdict, *words, at="n1"):
-    seen = []
-
-    async def is_so():
-        seen[:] = [await status(cluster, at)]
-        return seen[0].startswith(verdict) and all(one in seen[0] for one in words)
-
-    try:
-        await until(is_so, 20)
-    except AssertionError:
-        pytest.fail(f"the status is not {verdict} with {words}: {seen[0]}")
-
-
-async def lost(cluster, *options):
-    """Return the exit code and the JSON of `dynafs lost`."""
-    code, output, _ = await dynafs("lost", "--json", *options, url=cluster.url())
-    return code, json.loads(output)
-
-
-async def lost_paths(cluster):
-    return [one["path"] for one in (await lost(cluster))[1]["objects"]]
-
-
-async def put(cluster, files):
-    for path, contents in files.items():
-        assert (await request(cluster, "n1", f"/v1/files/demo/{path}?w={cluster.n}", "PUT", data=contents))[0] == 201
-
-
-async def assert_readable(cluster, files):
-    for path, contents in files.items():
-        assert await request(cluster, "n1", f"/v1/files/demo/{path}") == (200, contents), path
-
-
-async def run_job(cluster, name, *nodes):
-    for job in [cluster.nodes[node].services.jobs[name] for node in nodes or cluster.nodes]:
-        job.run_now()
-        await until(lambda job=job: job.status.state == "idle")
-
-
-async def restart(cluster):
-    await cluster.stop()
-    await cluster.start()
-
-
-def segments(cluster, node="n1"):
-    return sorted((cluster.path / node / "segments").iterdir())
 
 
 def named(file):

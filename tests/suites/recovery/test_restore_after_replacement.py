@@ -4,8 +4,8 @@ import shutil
 
 import pytest
 
-from tests.cluster.membership.test_guessed_cluster import until_merged
 from tests.support.lost_nodes import request, wait_for
+from tests.support.recovery.merging import until_merged
 from tests.support.stored_files import read_back, store
 
 

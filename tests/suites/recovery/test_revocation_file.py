@@ -8,9 +8,9 @@ import pytest
 
 from dynafs.client import DynafsClient
 from dynafs.local.storage import revocations
-from tests.cli.in_process import dynafs
-from tests.suites.recovery.test_undone_slips import swap
+from tests.support.cli.in_process import dynafs
 from tests.support.clocks import set_wall_clocks
+from tests.support.recovery.slips import swap
 
 DAY_S = 86_400
 

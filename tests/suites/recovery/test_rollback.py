@@ -4,14 +4,14 @@ import asyncio
 import os
 import shutil
 import subprocess
-from contextlib import nullcontext
 
 import aiohttp
 import pytest
 
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.file_requests import get, put
 from tests.support.lost_nodes import add_nodes
+from tests.support.recovery.snapshots import restore, snapshot
 from tests.support.releases import release
 from tests.support.stored_files import WAIT_S_MAX, flip, read_back, ring_check, running, store
 
@@ -20,20 +20,6 @@ FILES = {"small": b"small", "large": os.urandom(200_000)}
 
 def url(cluster, path, node="n1"):
     return f"{cluster.url(node)}/v1/files/demo/{path}"
-
-
-def snapshot(cluster, node):
-    """Copy a data directory; a running node is frozen meanwhile."""
-    with cluster.frozen(node) if node in cluster.processes else nullcontext():
-        shutil.copytree(cluster.data(node), cluster.path / f"{node}.copy", ignore=shutil.ignore_patterns("*.sock"))
-
-
-def restore(cluster, node, *, is_block_level=False):
-    """is_block_level: keep the inodes of the files at the top, so that only peers can notice."""
-    data = cluster.data(node)
-    for folder in (data / "index", data / "segments") if is_block_level else (data,):
-        shutil.rmtree(folder)
-    shutil.copytree(cluster.path / f"{node}.copy", data, dirs_exist_ok=True)
 
 
 async def until_connected(cluster, session, *nodes):

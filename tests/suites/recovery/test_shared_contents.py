@@ -3,8 +3,8 @@
 import asyncio
 import os
 
-from tests.admin.census.test_census import census
 from tests.support.file_requests import get, put
+from tests.support.operating.census import census
 from tests.support.processes import PatientCluster
 
 HEALING = {

@@ -8,8 +8,8 @@ from contextlib import suppress
 import pytest
 
 from dynafs.errors import StoreRefused
-from tests.suites.recovery.test_undone_slips import FILES, LATER, crash, swap
 from tests.support.local_cluster import LocalCluster
+from tests.support.recovery.slips import FILES, LATER, crash, swap
 from tests.support.stored_files import read_back, store
 
 

@@ -10,8 +10,8 @@ from dynafs.core.files import FileName
 from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.core.files.versioning import DefaultRetention, RetentionMode
 from dynafs.errors import DynafsError
-from tests.suites.recovery.test_wrong_clocks import DAY_MS, run_job, texts
 from tests.support.clocks import let_time_pass, set_wall_clocks
+from tests.support.recovery.wrong_clocks import DAY_MS, run_job, texts
 
 BEHIND_MS = 120 * DAY_MS
 

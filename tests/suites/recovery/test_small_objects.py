@@ -13,11 +13,11 @@ from dynafs.local.storage.checkpoints import CheckpointWriter
 from dynafs.local.storage.directory import DataDirectory
 from dynafs.local.storage.index.read_only_index import ReadOnlyIndex
 from dynafs.local.storage.index.rocks_index import RocksIndex
-from tests.cli.in_process import dynafs
-from tests.suites.recovery.test_checkpoints import checkpoints, take_checkpoint
-from tests.suites.recovery.test_full_disk import disk, until_free  # noqa: F401  a fixture
-from tests.suites.recovery.test_full_index import write
+from tests.support.cli.in_process import dynafs
 from tests.support.file_requests import put
+from tests.support.recovery.checkpoints import checkpoints, take_checkpoint
+from tests.support.recovery.full_disks import disk, until_free  # noqa: F401  a fixture
+from tests.support.storage.contents import write
 from tests.support.stored_files import compact, flip, read_back, running, store
 from tests.support.waiting import until, until_equal
 

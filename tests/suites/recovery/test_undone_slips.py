@@ -1,6 +1,5 @@
 """All nodes start once with a part of their disks missing, old or swapped. Undoing that brings every object back."""
 
-import os
 import re
 import shutil
 import subprocess
@@ -12,39 +11,10 @@ from dynafs.errors import StoreError, StoreRefused
 from dynafs.local.storage.held_index import hold_index, restore_held_index
 from dynafs.local.storage.index.read_only_index import confirmed_position
 from dynafs.local.storage.index.rocks_index import RocksIndex
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
+from tests.support.recovery.slips import FILES, LATER, crash, start, swap
 from tests.support.stored_files import read_back, store
 from tests.support.waiting import until
-
-FILES = {"small": b"small", "large": os.urandom(200_000)}
-LATER = {"later": os.urandom(200_000)}
-
-
-async def start(cluster, *, is_split=False):
-    for name in cluster.names:
-        own = {"storage": {"index_dir": str(cluster.path / f"ssd-{name}")}} if is_split else {}
-        await cluster.launch(name, **own)
-    await cluster.wait_connected()
-
-
-async def crash(cluster):
-    """Stop the nodes, and leave their indexes as a kill would: the latest records are only in the logs."""
-    indexes = [cluster.path / name / "index" for name in cluster.names]
-    positions = {}
-    for index in indexes:
-        positions[index] = index.with_name("position").read_bytes()
-        shutil.copytree(index, index.with_name("crashed"))
-    await cluster.stop()
-    for index in indexes:
-        shutil.rmtree(index)
-        index.with_name("crashed").rename(index)
-        index.with_name("position").write_bytes(positions[index])
-
-
-def swap(one, other):
-    between = one.rename(one.with_name("between"))
-    other.rename(one)
-    between.rename(other)
 
 
 @pytest.mark.parametrize(("part", "is_split"), [("ssd-{}", True), ("{}", True), ("{}/index", False)])

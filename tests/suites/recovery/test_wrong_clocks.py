@@ -15,28 +15,14 @@ from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.core.files.versioning import DefaultRetention, RetentionMode
 from dynafs.errors import BucketClosing, DynafsError
 from tests.support.clocks import let_time_pass, set_wall_clocks
+from tests.support.recovery.wrong_clocks import DAY_MS, run_job, texts
 from tests.support.waiting import until
 
-DAY_MS = 86_400_000
 YEAR_MS = 365 * DAY_MS
-
-
-async def texts(client):
-    return [one.text for one in (await client.status()).problems]
 
 
 async def is_named(client, words):
     return any(words in text for text in await texts(client))
-
-
-async def run_job(cluster, name):
-    """Run a job on all nodes, from its start to its end."""
-    for node in cluster.nodes.values():
-        job = node.services.jobs[name]
-        await until(lambda job=job: job.status.state == "idle")
-        runs = job.status.runs
-        job.run_now()
-        await until(lambda job=job, runs=runs: job.status.runs > runs and job.status.state == "idle")
 
 
 async def modified_s(cluster, bucket, path):

@@ -1,30 +1,10 @@
 """`tools/dev`, the one door for developers."""
 
-import os
-import re
 import runpy
-import subprocess
-import sys
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[3]
-DEV = ROOT / "tools/dev"
-
-
-def run(*arguments: str, **variables: str) -> subprocess.CompletedProcess[str]:
-    """Run tools/dev as a user does."""
-    command, environment = [sys.executable, DEV, *arguments], {**os.environ, **variables}
-    return subprocess.run(command, capture_output=True, text=True, check=False, env=environment)
-
-
-def listed_commands() -> set[str]:
-    """Return what the help offers, such as `test`, `lock audit` and `stress faults`."""
-    commands = set(re.findall(r"^    tools/dev ([a-z]+(?: [a-z]+)?)", run("--help").stdout, re.MULTILINE))
-    for group in ("stress", "bench"):
-        commands |= {f"{group} {name}" for name in re.findall(r"^    ([\w-]+) +\w", run(group).stdout, re.MULTILINE)}
-    return commands
+from tests.support.repository.dev_tool import DEV, ROOT, listed_commands, run
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ import pytest
 import typer
 
 from dynafs.cli.main import app
-from tests.suites.repository.test_dev import listed_commands
+from tests.support.repository.dev_tool import listed_commands
 from tools.reference.pages import PAGES, ROOT
 
 pytestmark = pytest.mark.everyday

@@ -12,7 +12,7 @@ import pytest
 import typer
 
 from dynafs.cli.main import app
-from tests.admin.status.test_next_steps import PACKAGE, texts_in
+from tests.support.operating.advice import PACKAGE, texts_in
 
 
 class Removal(NamedTuple):

@@ -85,6 +85,15 @@ def test_only_store_rows_reaches_behind_a_store() -> None:
     assert reaching == ["store_rows.py"]
 
 
+@pytest.mark.everyday
+def test_nothing_is_imported_from_a_test_module_or_a_conftest() -> None:
+    """What several modules need belongs in tests/support."""
+    imports = re.compile(r"^ *((?:from|import) (?:tests\b|\.)[^(#\n]*(?:\([^)]*)?)", re.MULTILINE)
+    modules = [path for folder in ("tests", "tools") for path in (ROOT / folder).rglob("*.py")]
+    statements = [(path.name, one) for path in modules for one in imports.findall(path.read_text())]
+    assert [(name, one) for name, one in statements if re.search(r"(?s)\btest_|^from .*\bconftest\b", one)] == []
+
+
 async def test_proxy_delays_and_damages_what_passes() -> None:
     async def echo(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while data := await reader.read(100):

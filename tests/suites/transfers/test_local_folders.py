@@ -12,7 +12,7 @@ import pytest
 
 from dynafs.client import durability
 from dynafs.client.durability import sync_file_system
-from tests.cli.test_folders import files_in, make_folder
+from tests.support.cli.folders import files_in, make_folder
 from tests.support.local_cluster import shares_cluster
 
 pytestmark = [shares_cluster, pytest.mark.everyday]

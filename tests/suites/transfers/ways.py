@@ -5,8 +5,8 @@ from asyncio import to_thread
 from contextlib import contextmanager
 
 from dynafs.errors import DynafsError
-from tests.cli.in_process import dynafs
 from tests.suites.transfers.link import PART
+from tests.support.cli.in_process import dynafs
 from tests.support.missing import skip_unless_ci
 
 FAILURES = (DynafsError, OSError)

@@ -4,8 +4,8 @@ import os
 
 import pytest
 
-from tests.background.garbage_collection.test_garbage_collection import delete
 from tests.support.file_requests import get, put
+from tests.support.native.writes import delete
 from tests.support.patience import ORPHANS_VARIABLE
 from tests.support.processes import PatientCluster
 from tests.support.releases import release

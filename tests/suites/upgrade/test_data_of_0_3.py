@@ -6,7 +6,7 @@ import random
 from aiohttp import ClientSession
 
 from dynafs.client import DynafsClient
-from tests.suites.contract.receiver import receiver
+from tests.support.contract.receiver import receiver
 from tests.support.lost_nodes import change_ring, run, wait_for
 from tests.support.processes import PatientCluster
 from tests.support.releases import release, run_released

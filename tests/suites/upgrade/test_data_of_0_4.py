@@ -10,13 +10,13 @@ import pytest
 from botocore.exceptions import ClientError
 
 from dynafs.client import DynafsClient
-from tests.http.s3.conftest import S3Client
-from tests.suites.recovery.test_export import export, files_in
 from tests.support.lost_nodes import run, wait_for
 from tests.support.policy_documents import document, statement
 from tests.support.ports import free_port
 from tests.support.processes import PatientCluster
+from tests.support.recovery.exports import export, files_in
 from tests.support.releases import release, run_released
+from tests.support.s3.servers import S3Client
 from tests.support.stored_files import store
 
 CUSTOMER_KEY = bytes(range(200, 232))

@@ -9,10 +9,10 @@ import pytest
 from botocore.exceptions import ClientError
 
 from dynafs.client import DynafsClient
-from tests.http.s3.conftest import S3Client
 from tests.support.lost_nodes import wait_for
 from tests.support.processes import PatientCluster
 from tests.support.releases import release, run_released
+from tests.support.s3.servers import S3Client
 
 BODY = random.Random(5).randbytes(300_000)
 LOCK = {"ObjectLockMode": "COMPLIANCE", "ObjectLockRetainUntilDate": datetime(2099, 1, 1, tzinfo=UTC)}

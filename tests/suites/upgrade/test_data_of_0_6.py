@@ -8,8 +8,8 @@ import pytest
 
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
-from tests.admin.space.stock import MIB, by_bucket, leave_upload
 from tests.support.lost_nodes import change_ring, run, wait_for
+from tests.support.operating.stock import MIB, by_bucket, leave_upload
 from tests.support.processes import PatientCluster
 from tests.support.releases import release, run_released
 from tests.support.stored_files import read_back, store

@@ -6,10 +6,10 @@ import shutil
 
 import pytest
 
-from tests.cli.in_process import dynafs
-from tests.suites.recovery.test_orphans import QUICK
-from tests.suites.recovery.test_undone_slips import swap
+from tests.support.cli.in_process import dynafs
 from tests.support.processes import PatientCluster
+from tests.support.recovery.orphans import QUICK
+from tests.support.recovery.slips import swap
 from tests.support.releases import release, run_released
 from tests.support.stored_files import read_back, store
 from tests.support.waiting import until

@@ -5,7 +5,7 @@ import re
 import shutil
 import subprocess
 
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.processes import ROOT, ProcessCluster
 from tests.support.releases import release
 from tests.support.stored_files import read_back, store

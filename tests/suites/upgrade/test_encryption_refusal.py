@@ -4,11 +4,11 @@ import pytest
 from botocore.exceptions import ClientError
 
 from dynafs.client import DynafsClient
-from tests.http.s3.conftest import S3Client
 from tests.support.encryption import MASTER_KEY
 from tests.support.lost_nodes import run, wait_for
 from tests.support.processes import PatientCluster
 from tests.support.releases import release
+from tests.support.s3.servers import S3Client
 
 OWN = {"Bucket": "demo", "Key": "own", "SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
 

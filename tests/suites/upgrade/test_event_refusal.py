@@ -1,6 +1,6 @@
 """A member of an earlier release reports no events, so targets and listeners have to wait for its upgrade."""
 
-from tests.suites.contract.receiver import receiver
+from tests.support.contract.receiver import receiver
 from tests.support.lost_nodes import run, wait_for
 from tests.support.processes import ProcessCluster
 from tests.support.releases import release

@@ -7,12 +7,12 @@ from contextlib import asynccontextmanager
 
 import aiohttp
 
-from tests.suites.recovery.test_false_alarms import NO_ALARM, move
-from tests.suites.recovery.test_lost_files import FILES, until_status
-from tests.suites.recovery.test_orphans import ALARM, QUICK
-from tests.suites.recovery.test_undone_slips import swap
 from tests.support.lost_nodes import request, run, wait_for
 from tests.support.processes import PatientCluster, ProcessCluster
+from tests.support.recovery.lost_files import FILES, NO_ALARM, until_status
+from tests.support.recovery.orphans import ALARM, QUICK
+from tests.support.recovery.slips import swap
+from tests.support.recovery.snapshots import move
 from tests.support.releases import release
 from tests.support.stored_files import read_back, store
 from tests.support.waiting import until

@@ -3,9 +3,9 @@
 import pytest
 
 from dynafs.client import DynafsClient
-from tests.http.s3.conftest import S3Client
 from tests.support.processes import PatientCluster
 from tests.support.releases import release
+from tests.support.s3.servers import S3Client
 
 COPY = {"Bucket": "demo", "Key": "copy"}
 

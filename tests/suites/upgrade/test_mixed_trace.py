@@ -1,9 +1,9 @@
 """Members of earlier releases cannot be traced, and a trace says so."""
 
 from dynafs.client import DynafsClient
-from tests.admin.tracing.test_trace import first
 from tests.support.processes import ProcessCluster
 from tests.support.releases import release
+from tests.support.waiting import first
 
 
 async def test_old_members_are_named_and_followed_once_upgraded(tmp_path):

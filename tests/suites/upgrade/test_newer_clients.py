@@ -15,9 +15,10 @@ import pytest_asyncio
 
 from dynafs.client import DynafsClient
 from dynafs.errors import DynafsError
-from tests.cli.in_process import dynafs
-from tests.suites.actions import operator_table
-from tests.suites.actions.test_actions import NAMED, ROWS, TOKEN, _own_home, connect_stage, prepare
+from tests.support.actions import operator_table
+from tests.support.actions.stage import NAMED, ROWS, TOKEN, connect_stage, prepare
+from tests.support.cli.folders import _own_home
+from tests.support.cli.in_process import dynafs
 from tests.support.commands import start_command
 from tests.support.encryption import ENCRYPTION, MASTER_KEY
 from tests.support.local_cluster import LocalCluster, shares_cluster

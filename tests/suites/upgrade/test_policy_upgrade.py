@@ -6,11 +6,11 @@ import pytest
 from aiohttp import ClientSession
 
 from dynafs.client import DynafsClient
-from tests.http.s3.conftest import S3Client
-from tests.suites.contract.sessions import ROLE, boto
+from tests.support.contract.sessions import ROLE, boto
 from tests.support.policy_documents import document, statement
 from tests.support.processes import PatientCluster
 from tests.support.releases import release
+from tests.support.s3.servers import S3Client
 
 PUBLIC, FOLDER = document(statement(resource="*/*")), document(statement(resource="*/folder/*"))
 BY_ACL, BY_POLICY = ["acl-1", "acl-2"], ["policy-1", "policy-2", "narrowed", "kept"]

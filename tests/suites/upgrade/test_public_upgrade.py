@@ -8,10 +8,10 @@ from aiohttp import ClientSession
 
 from dynafs.client import DynafsClient
 from dynafs.objects.catalog.access_keys import LIFETIME_S
-from tests.http.s3.conftest import S3Client
 from tests.support.policy_documents import document, statement
 from tests.support.processes import PatientCluster
 from tests.support.releases import release
+from tests.support.s3.servers import S3Client
 
 BUCKETS = ["acl", "policy"]
 

@@ -12,8 +12,8 @@ import pytest
 
 from dynafs import __version__
 from dynafs.client import DynafsClient
-from tests.cli.in_process import dynafs
-from tests.cli.test_commands import dynafs as dynafs_process
+from tests.support.cli.in_process import dynafs
+from tests.support.cli.own_process import dynafs as dynafs_process
 from tests.support.processes import ROOT, PatientCluster
 from tests.support.releases import RELEASES, release, run_released
 from tests.support.stored_files import read_back, store

@@ -2,7 +2,7 @@
 
 from dynafs.client import DynafsClient
 from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 from tests.support.processes import PatientCluster
 from tests.support.releases import release
 

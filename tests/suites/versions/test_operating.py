@@ -21,10 +21,10 @@ from dynafs.errors import QuotaExceeded, ServerRefused
 from dynafs.local.ports import Reference
 from dynafs.objects.gateway import BodyInfo, Write
 from dynafs.sim.client import pieces_of
-from tests.admin.census.test_census import census
-from tests.background.garbage_collection.test_missing_references import QUICK, SINGLE
-from tests.cli.in_process import dynafs
-from tests.suites.recovery.test_export import export, files_in
+from tests.support.cli.in_process import dynafs
+from tests.support.operating.census import census
+from tests.support.recovery.exports import export, files_in
+from tests.support.recovery.references import QUICK, SINGLE
 from tests.support.waiting import until
 
 LARGE = os.urandom(100_000)

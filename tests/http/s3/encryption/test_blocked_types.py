@@ -8,9 +8,9 @@ from dynafs.api.older_clients import CURRENT_FORMAT
 from dynafs.api.spec import BucketSpec, Spec
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
-from tests.http.s3.conftest import TOKEN, refusal
-from tests.http.s3.encryption.conftest import DEFAULT, SSE_C, begin, encrypting, headers_of, key_of, post
 from tests.support.local_cluster import LocalCluster, shares_cluster
+from tests.support.s3.encryption import DEFAULT, SSE_C, begin, encrypting, headers_of, key_of, post
+from tests.support.s3.servers import TOKEN, refusal
 from tests.support.waiting import until
 
 pytestmark = shares_cluster

@@ -6,8 +6,7 @@ from urllib.parse import urlencode
 
 import pytest
 
-from tests.http.s3.conftest import SECRET, refusal
-from tests.http.s3.encryption.conftest import (
+from tests.support.s3.encryption import (
     ALGORITHM_HEADER,
     DEFAULT,
     KEY,
@@ -23,7 +22,8 @@ from tests.http.s3.encryption.conftest import (
     listed,
     post,
 )
-from tests.http.s3.raw_requests import SIGNERS, signed
+from tests.support.s3.raw_requests import SIGNERS, signed
+from tests.support.s3.servers import SECRET, refusal
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 INVALID, DENIED, HEADERS = ("InvalidRequest", 400), ("AccessDenied", 403), headers_of(SSE_C)

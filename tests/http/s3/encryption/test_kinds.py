@@ -11,8 +11,7 @@ import pytest
 
 from dynafs.cluster.admission.delay import on_delay
 from dynafs.objects.contents.publish import Publisher
-from tests.http.s3.conftest import refusal
-from tests.http.s3.encryption.conftest import (
+from tests.support.s3.encryption import (
     DEFAULT,
     KINDS,
     OTHER_KEY,
@@ -26,7 +25,8 @@ from tests.http.s3.encryption.conftest import (
     post,
     reported,
 )
-from tests.http.s3.raw_requests import signed
+from tests.support.s3.raw_requests import signed
+from tests.support.s3.servers import refusal
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 each_kind = pytest.mark.parametrize("kind", KINDS.values(), ids=KINDS)

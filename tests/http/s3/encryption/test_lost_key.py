@@ -4,10 +4,10 @@ import pytest
 from botocore.exceptions import ClientError
 
 from dynafs.config.master_key import key_fingerprint
-from tests.http.s3.conftest import SINGLE
-from tests.http.s3.encryption.conftest import DEFAULT, SSE_S3, begin, encrypting, listed
 from tests.support.encryption import MASTER_KEY_BYTES
 from tests.support.local_cluster import LocalCluster
+from tests.support.s3.encryption import DEFAULT, SSE_S3, begin, encrypting, listed
+from tests.support.s3.servers import SINGLE
 
 FILE = {"Bucket": "demo", "Key": "k"}
 

@@ -10,7 +10,8 @@ from multidict import CIMultiDict
 
 from dynafs.config import HttpSettings
 from dynafs.http.access.proxies import is_confidential
-from tests.http.s3.encryption.conftest import (
+from tests.support.encryption import MASTER_KEY_BYTES
+from tests.support.s3.encryption import (
     KEY,
     KEY_HEADER,
     SSE_C,
@@ -22,8 +23,7 @@ from tests.http.s3.encryption.conftest import (
     listed,
     post,
 )
-from tests.http.s3.raw_requests import signed
-from tests.support.encryption import MASTER_KEY_BYTES
+from tests.support.s3.raw_requests import signed
 
 
 def spellings(secret):

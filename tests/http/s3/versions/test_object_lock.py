@@ -4,10 +4,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.http.s3.conftest import refusal
-from tests.http.s3.raw_requests import signed
-from tests.http.s3.test_forms import send
-from tests.http.s3.versions.conftest import BUCKETS, copy_as_part, fixture, ids, put, switch
+from tests.support.s3.forms import send
+from tests.support.s3.raw_requests import signed
+from tests.support.s3.servers import refusal
+from tests.support.s3.versions import BUCKETS, copy_as_part, fixture, ids, put, switch
 
 pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]
 

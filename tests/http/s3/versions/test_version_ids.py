@@ -8,10 +8,10 @@ import pytest
 from botocore.exceptions import ClientError
 
 from dynafs.core.files import BucketPolicy
-from tests.http.s3.conftest import refusal
-from tests.http.s3.raw_requests import Raw, signed
-from tests.http.s3.test_forms import send
-from tests.http.s3.versions.conftest import copy_as_part, ids, put, switch
+from tests.support.s3.forms import send
+from tests.support.s3.raw_requests import Raw, signed
+from tests.support.s3.servers import refusal
+from tests.support.s3.versions import copy_as_part, ids, put, switch
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

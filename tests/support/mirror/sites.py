@@ -6,10 +6,10 @@ from contextlib import asynccontextmanager
 from aiohttp import ClientSession, web
 from yarl import URL
 
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import S3Cluster
+from tests.support.cli.in_process import dynafs
 from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port
+from tests.support.s3.servers import S3Cluster
 
 MIB = 1 << 20
 #: What each store assigns by itself.

@@ -7,8 +7,8 @@ from pathlib import Path
 from shutil import which
 
 from dynafs.filesystem import DynafsFileSystem
-from tests.cli.in_process import dynafs
-from tests.suites.contract.deployment import Deployment, User
+from tests.support.cli.in_process import dynafs
+from tests.support.contract.deployment import Deployment, User
 from tests.support.missing import skip_unless_ci
 
 

@@ -5,9 +5,9 @@ import json
 from msgspec.structs import replace
 
 from dynafs.api.keys import KeyGrant
-from tests.cli.minio.exports import REAL
-from tests.suites.actions.drivers import command, console, request
-from tests.suites.actions.table import COPIED, HAS_POLICY, STATEMENT, TAGS, Rival, Row, edit, target, write
+from tests.support.actions.drivers import command, console, request
+from tests.support.actions.table import COPIED, HAS_POLICY, STATEMENT, TAGS, Rival, Row, edit, target, write
+from tests.support.cli.minio_exports import REAL
 from tests.support.encryption import MASTER_KEY, turn_encryption_on
 from tests.support.waiting import until
 

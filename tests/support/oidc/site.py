@@ -10,8 +10,8 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 from yarl import URL
 
-from tests.cli.in_process import dynafs
-from tests.http.s3.conftest import TOKEN
+from tests.support.cli.in_process import dynafs
+from tests.support.s3.servers import TOKEN
 
 
 class Site:

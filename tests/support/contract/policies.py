@@ -5,8 +5,8 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from tests.suites.contract.deployment import Deployment
-from tests.suites.contract.write_requests import Refused
+from tests.support.contract.deployment import Deployment
+from tests.support.contract.write_requests import Refused
 
 
 def statement(effect: str, action: str | list[str], resource: str, **condition: dict) -> dict:

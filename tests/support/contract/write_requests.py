@@ -10,7 +10,7 @@ from aiohttp import ClientSession, FormData, MultipartWriter
 from botocore.exceptions import ClientError
 from yarl import URL
 
-from tests.suites.contract.deployment import Deployment, User
+from tests.support.contract.deployment import Deployment, User
 
 
 class Refused(Exception):

@@ -8,8 +8,8 @@ from botocore.auth import HmacV1Auth, HmacV1QueryAuth, S3SigV4Auth, S3SigV4Query
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from tests.http.raw_http import Answer
-from tests.http.s3.conftest import DOMAIN, SECRET
+from tests.support.raw_http import Answer
+from tests.support.s3.servers import DOMAIN, SECRET
 
 SIGNERS = {"v4": S3SigV4Auth, "v4-query": S3SigV4QueryAuth, "v2": HmacV1Auth, "v2-query": HmacV1QueryAuth}
 
@@ -67,3 +67,9 @@ def signed(scheme, method, target, headers=None, body=b"", bucket="", host=DOMAI
     scope = ("s3", "eu-here-1") if scheme.startswith("v4") else ()
     SIGNERS[scheme](Credentials("tester", SECRET), *scope).add_auth(request)
     return Raw.of(method, request.url, () if scheme == "v2-query" else request.headers.items(), body)
+
+
+def head_of(raw: Raw) -> bytes:
+    target = f"{raw.path}?{'&'.join(raw.query)}" if raw.query else raw.path
+    lines = [f"{raw.method} {target} HTTP/1.1", *map(": ".join, raw.headers), f"Content-Length: {len(raw.body)}"]
+    return "\r\n".join([*lines, "\r\n"]).encode()

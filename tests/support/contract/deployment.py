@@ -12,9 +12,9 @@ from aiohttp import ClientSession
 
 from dynafs.api.buckets import NewBucket
 from dynafs.client import DynafsClient
-from tests.http.s3.conftest import TOKEN, S3Client
 from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port
+from tests.support.s3.servers import TOKEN, S3Client
 
 #: The smallest there is, so that small files have several chunks.
 CHUNK_SIZE_BYTES = 64 << 10

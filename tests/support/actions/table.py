@@ -6,7 +6,7 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from tests.suites.actions.drivers import command, console, fsspec, request
+from tests.support.actions.drivers import command, console, fsspec, request
 
 
 class Rival(NamedTuple):

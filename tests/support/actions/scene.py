@@ -10,7 +10,7 @@ from yarl import URL
 
 from dynafs.core.access.provider import PROVIDER_PREFIX
 from dynafs.errors import NotFound
-from tests.cli.in_process import dynafs
+from tests.support.cli.in_process import dynafs
 
 #: The folder `d` has a subfolder of its own name with an equal name in it, and a neighbour that begins like it.
 OBJECTS = {"d/a": "outer", "d/d/a": "inner", "d2/a": "neighbour"}

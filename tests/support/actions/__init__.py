@@ -1,0 +1,1 @@
+"""Helpers for tests of deletes and edits, as tables of actions."""

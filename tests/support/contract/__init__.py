@@ -1,0 +1,1 @@
+"""Helpers for tests of what all APIs have in common."""

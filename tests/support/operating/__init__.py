@@ -1,0 +1,1 @@
+"""Helpers for tests of what an operator does to a running cluster."""

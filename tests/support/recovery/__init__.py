@@ -1,0 +1,1 @@
+"""Helpers for tests of lost, damaged and full disks."""

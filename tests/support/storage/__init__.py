@@ -1,0 +1,1 @@
+"""Helpers for tests of one node's store and its disks."""
