@@ -65,6 +65,7 @@ TYPED_TOOLS = (
     "tools/stress/undo.py",
     "tools/stress/events.py",
     "tools/stress/migration",
+    "tools/mutate",
     "tools/reference/surface.py",
     "tools/reference/surface_listing.py",
     "tools/release",

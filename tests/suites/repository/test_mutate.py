@@ -1,0 +1,51 @@
+"""What `tools/dev mutate` prepares for mutmut, which itself does not run here."""
+
+from argparse import ArgumentTypeError
+from pathlib import Path
+
+import pytest
+
+from tools.mutate.__main__ import find_package, nearest_tests
+from tools.mutate.sources import TEXT_MARK, prepared
+
+SOURCE = '''
+from functools import lru_cache
+
+@lru_cache(maxsize=10)
+def fresh():
+    return []
+
+class Box:
+    @property
+    def refusal(self):
+        """The code and the text."""
+        return "too_large", f"use at most {2 + 3}"
+'''
+
+
+def test_prepared_module_works_without_decorators_and_caches_and_only_its_text_is_marked():
+    source = prepared(SOURCE)
+    names = {}
+    exec(source, names)
+    assert names["Box"]().refusal == ("too_large", "use at most 5")
+    assert names["fresh"]() is not names["fresh"]()
+    assert "@" not in source
+    assert [line for line in source.splitlines() if TEXT_MARK in line] == [f"f'use at most {{2 + 3}}'  {TEXT_MARK}"]
+
+
+@pytest.mark.parametrize("name", ["quorum", "core/quorum", "dynafs/core/quorum/", "dynafs.core.quorum"])
+def test_package_is_found_by_the_end_of_its_path(name):
+    assert find_package(name) == Path("dynafs/core/quorum")
+
+
+@pytest.mark.parametrize(
+    ("name", "reason"), [("qorum", "no package"), ("", "no package"), ("access", "core/access or")]
+)
+def test_unknown_or_ambiguous_package_is_refused(name, reason):
+    with pytest.raises(ArgumentTypeError, match=reason):
+        find_package(name)
+
+
+def test_package_without_a_folder_of_tests_gets_the_one_above():
+    assert nearest_tests(Path("dynafs/core/quorum")) == "tests/core/quorum"
+    assert nearest_tests(Path("dynafs/core/new")) == "tests/core"

@@ -1,0 +1,107 @@
+"""The command line of `tools/dev mutate`."""
+
+import argparse
+import os
+import subprocess
+import sys
+from collections import Counter
+from pathlib import Path
+
+from tools import mutate
+from tools.environment import BIN, LOCK_FILE, PYTHON, ROOT
+from tools.mutate.workspace import update
+
+#: Installed at the first run, so that CI and other developers do without it.
+MUTMUT = "mutmut==3.10.0"
+SURVIVING = ("survived", "no tests")
+#: One `mutmut show` for each mutant would take longer than their tests.
+SHOW_ALL = """
+import sys
+from mutmut.__main__ import cli
+for name in sys.stdin.read().split():
+    cli(["show", name], standalone_mode=False)
+"""
+
+
+def find_package(name: str) -> Path:
+    """Return the folder, relative to the checkout, of a package such as `quorum` or `core/quorum`."""
+    folders = sorted(one.parent.relative_to(ROOT) for one in ROOT.glob("dynafs/**/__init__.py"))
+    parts = Path(name.replace(".", "/")).parts
+    found = [one for one in folders if one.parts[-len(parts) :] == parts]
+    if not found:
+        raise argparse.ArgumentTypeError(f"dynafs has no package {name!r}")
+    if len(found) > 1:
+        raise argparse.ArgumentTypeError(f"{name!r} could be {' or '.join(map(str, found))}")
+    return found[0]
+
+
+def find_tests(name: str) -> str:
+    """Return a path of tests relative to the checkout, so that it also holds in the copy."""
+    path = (ROOT / name).resolve()
+    if not path.exists() or not path.is_relative_to(ROOT / "tests"):
+        raise argparse.ArgumentTypeError(f"{name!r} is no file or folder under tests/")
+    return str(path.relative_to(ROOT))
+
+
+def nearest_tests(package: Path) -> str:
+    """Return the folder of tests that mirrors a package, or else the closest one above it."""
+    mirror = Path("tests", *package.parts[1:])
+    return next(str(one) for one in (mirror, *mirror.parents) if (ROOT / one).is_dir())
+
+
+def results(workspace: Path) -> dict[str, str]:
+    """Return {mutant: its outcome so far}."""
+    listed = subprocess.check_output([BIN / "mutmut", "results", "--all", "true"], cwd=workspace, text=True)
+    return dict(line.strip().split(": ") for line in listed.splitlines() if "__mutmut_" in line)
+
+
+def survivors(outcomes: dict[str, str]) -> list[str]:
+    """Return the mutants that the tests passed or never reached."""
+    return [name for name, outcome in outcomes.items() if outcome in SURVIVING]
+
+
+def report(workspace: Path) -> None:
+    """Print the counts, and write the change of each survivor to a file."""
+    outcomes = results(workspace)
+    path = workspace / "survivors.diff"
+    with path.open("w") as diffs:
+        names = "\n".join(survivors(outcomes))
+        subprocess.run([PYTHON, "-c", SHOW_ALL], cwd=workspace, input=names, text=True, stdout=diffs, check=True)
+    counts = ", ".join(f"{count} {outcome}" for outcome, count in Counter(outcomes.values()).most_common())
+    print(f"{len(outcomes)} mutants: {counts}\nThe survivors are in {path}")
+
+
+def main() -> None:
+    """Run the mutants and report. Survivors are no failure, since some of them change no behaviour."""
+    parser = argparse.ArgumentParser(
+        prog="tools/dev mutate", description=mutate.__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("package", type=find_package, help="such as quorum or core/access")
+    parser.add_argument("--survivors", action="store_true", help="run only the mutants that have survived")
+    parser.add_argument("--tests", nargs="+", type=find_tests, metavar="PATH", help="default: the package's own tests")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="mutants at once; default: one for each core")
+    options = parser.parse_args()
+    if options.jobs < 1:
+        parser.error("--jobs must be at least 1")
+
+    install = ["pip", "install", "--quiet", "--python", PYTHON, "--constraints", str(LOCK_FILE), MUTMUT]
+    subprocess.run([PYTHON, "-m", "uv", *install], check=True)
+    workspace = ROOT / "build/mutate" / ".".join(options.package.parts)
+    update(workspace, options.package, options.tests or [nearest_tests(options.package)])
+    names = survivors(results(workspace)) if options.survivors else []
+    if options.survivors and not names:
+        sys.exit("No survivor is recorded. Run without --survivors to test the mutants that have no result.")
+    # Nodes and commands that the tests start must import the mutants too.
+    environment = {**os.environ, "PYTHONPATH": str(workspace / "mutants")}
+    run = [str(BIN / "mutmut"), "run", "--max-children", str(options.jobs), *names]
+    subprocess.run(run, cwd=workspace, env=environment, check=True)
+    report(workspace)
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except subprocess.CalledProcessError as error:
+        sys.exit(error.returncode)
+    except KeyboardInterrupt:
+        sys.exit("Stopped. The next run keeps the results so far.")

@@ -1,0 +1,66 @@
+"""Rewrites a copy of a module, so that mutmut changes its decorated functions and leaves its text for people alone."""
+
+import ast
+import re
+from collections import Counter
+
+#: A string with two words in a row is text for people. Codes, names of fields and formats have none.
+TEXT = re.compile(r"[A-Za-z][,:;]? [a-z]{2}")
+TEXT_MARK = "# text for people"
+#: mutmut skips the expressions that begin on such lines.
+SKIPPED_LINES = (TEXT_MARK, r"\b_?log\.(debug|info|warning|error|exception)\(")
+#: mutmut skips a function with any other decorator.
+SUPPORTED_DECORATORS = {"classmethod", "staticmethod"}
+
+
+def prepared(source: str) -> str:
+    """Return a module that behaves like this one, in the form that mutmut needs."""
+    module = ast.parse(source)
+    classes = [node for node in module.body if isinstance(node, ast.ClassDef)]
+    for one in classes:
+        one.body = _without_decorators(one.body)
+    module.body = _without_decorators(module.body)
+    return ast.unparse(_TextMarker().visit(module)) + "\n"
+
+
+def _without_decorators(body: list[ast.stmt]) -> list[ast.stmt]:
+    """Replace each `@decorator` by `name = decorator(name)` below the function."""
+    definitions = Counter(node.name for node in body if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef))
+    rewritten = []
+    for node in body:
+        rewritten.append(node)
+        # mutmut tells functions apart by name, which overloads and a property with a setter share.
+        if not isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) or definitions[node.name] > 1:
+            continue
+        decorators = [ast.unparse(one) for one in node.decorator_list]
+        if SUPPORTED_DECORATORS.issuperset(decorators):
+            continue
+        node.decorator_list = []
+        for decorator in reversed(decorators):
+            # A cached result would hide from mutmut that a test depends on the function.
+            uncached = re.sub(r"lru_cache\(.*\)", "lru_cache(maxsize=0)", decorator)
+            rewritten += ast.parse(f"{node.name} = {uncached}({node.name})").body
+    return rewritten
+
+
+class _TextMarker(ast.NodeTransformer):
+    """Moves each text to a marked line of its own, so that the code beside it is still mutated."""
+
+    def visit_Expr(self, node: ast.Expr) -> ast.AST:
+        is_docstring = isinstance(node.value, ast.Constant)
+        return node if is_docstring else self.generic_visit(node)
+
+    def visit_Constant(self, node: ast.Constant) -> ast.expr:
+        return _marked(node) if _is_text(node) else node
+
+    def visit_JoinedStr(self, node: ast.JoinedStr) -> ast.expr:
+        return _marked(node) if any(map(_is_text, node.values)) else node
+
+
+def _is_text(node: ast.expr) -> bool:
+    return isinstance(node, ast.Constant) and isinstance(node.value, str) and TEXT.search(node.value) is not None
+
+
+def _marked(node: ast.expr) -> ast.expr:
+    # A syntax tree has no comments, but a name is written out as it is.
+    return ast.Name(f"(\n{ast.unparse(node)}  {TEXT_MARK}\n)")
