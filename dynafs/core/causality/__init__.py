@@ -12,7 +12,7 @@ greater stamp.
 Alternatives: per-actor event counters (Riak) restart when a node loses its disk or crashes between issuing and storing;
 plain wall-clock stamps (Swift, Cassandra) lose later writes to skewed clocks.
 
-Tested by merge laws on random histories, and by a model that checks that a replaced version has the smaller stamp.
+Tested on every small state, against a model of the writes that a replica has seen and replaced.
 """
 
 from dynafs.core.causality.clock import HybridClock

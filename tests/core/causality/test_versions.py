@@ -1,14 +1,16 @@
-"""Version sets: merge laws on random valid histories, and the order of stamps."""
+"""Every small version set, against a model that lists the writes which a replica has seen and those it has replaced."""
 
 from dataclasses import dataclass
+from itertools import product
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from dynafs.core.causality import Stamp, VersionSet
+from dynafs.core.causality.version_set import ENTRY_SIZE_BYTES, covers, join
 
 pytestmark = pytest.mark.everyday
+
+STAMPS = [Stamp(0, "b"), Stamp(1, "a"), Stamp(2, "b"), Stamp(3, "a")]
 
 
 @dataclass(frozen=True)
@@ -16,69 +18,57 @@ class Write:
     stamp: Stamp
 
 
-Set = VersionSet[Write]
-EMPTY = VersionSet({}, ())
+def states():
+    """Yield each (seen, replaced). A replica that has seen a write has also seen the earlier ones of its actor."""
+    for fates in product(("unseen", "current", "replaced"), repeat=len(STAMPS)):
+        fate_of = dict(zip(STAMPS, fates, strict=True))
+        seen = {stamp for stamp in STAMPS if fate_of[stamp] != "unseen"}
+        if all(one in seen for one, later in product(STAMPS, seen) if one.actor == later.actor and one < later):
+            yield seen, {stamp for stamp in seen if fate_of[stamp] == "replaced"}
 
 
-@st.composite
-def replicas(draw: st.DrawFn) -> list[VersionSet]:
-    """Return three replicas after a random history of reads, writes and merges; times are never issued twice."""
-    held = [EMPTY, EMPTY, EMPTY]
-    time = 0
-    for _ in range(draw(st.integers(0, 12))):
-        at = draw(st.integers(0, 2))
-        if draw(st.booleans()):
-            seen = EMPTY
-            for other in draw(st.sets(st.integers(0, 2))):
-                seen = seen.merge(held[other])
-            time = max(time, seen.time_max) + 1
-            held[at] = held[at].merge(seen.write(Write(Stamp(time, f"a{at}"))))
-        else:
-            held[at] = held[at].merge(held[draw(st.integers(0, 2))])
-        if draw(st.booleans()):
-            held[at] = held[at].last_writer_wins()
-    return held
+def set_of(seen, replaced):
+    context = dict(sorted((stamp.actor, stamp.time) for stamp in seen))
+    return VersionSet(context, tuple(map(Write, sorted(seen - replaced, reverse=True))))
 
 
-@given(replicas())
-def test_merge_is_commutative_associative_idempotent(held: list[VersionSet]) -> None:
-    """Replicas can merge in any order and repeatedly, with the same result."""
-    a, b, c = held
-    assert a.merge(b) == b.merge(a)
-    assert a.merge(b).merge(c) == a.merge(b.merge(c))
-    assert a.merge(a) == a
-    assert a.merge(b).merge(b) == a.merge(b)
+def test_merge_unites_what_both_have_seen_and_replaced():
+    """As a union of sets, it is commutative, associative and idempotent."""
+    for (seen, replaced), (other_seen, other_replaced) in product(states(), repeat=2):
+        one, other = set_of(seen, replaced), set_of(other_seen, other_replaced)
+        expected = set_of(seen | other_seen, replaced | other_replaced)
+        assert one.merge(other) == expected
+        assert list(join(one.context, other.context).items()) == list(expected.context.items())
+        assert one.absorbs(other) == (expected == one)
 
 
-@given(replicas())
-def test_merge_never_loses_the_newest_write(held: list[VersionSet]) -> None:
-    """The greatest stamp survives every merge: the last writer wins."""
-    a, b, c = held
-    stamps = [one.newest.stamp for one in held if one.newest is not None]
-    newest = a.merge(b).merge(c).newest
-    assert (newest.stamp if newest else None) == max(stamps, default=None)
+def test_set_knows_what_it_has_seen_and_which_write_is_the_last():
+    for seen, replaced in states():
+        one = set_of(seen, replaced)
+        last = max(seen - replaced, default=None)
+        assert {stamp for stamp in STAMPS if covers(one.context, stamp)} == seen
+        assert one.time_max == (max(seen).time if seen else 0)
+        assert one.newest == (Write(last) if last else None)
+        assert one.last_writer_wins() == set_of(seen, seen - {last})
 
 
-@given(replicas())
-def test_absorbs_means_merging_changes_nothing(held: list[VersionSet]) -> None:
-    """`absorbs` is a cheap check whether a merge would change the record."""
-    a, b, _ = held
-    assert a.absorbs(b) == (a.merge(b) == a)
+def test_write_replaces_everything_seen():
+    for seen, replaced in states():
+        for stamp in set(STAMPS) - seen:
+            written = set_of(seen, replaced).write(Write(stamp))
+            assert written == set_of(seen | {stamp}, seen)
+            assert list(written.context) == sorted(written.context)
 
 
-@given(replicas())
-def test_write_replaces_everything_seen(held: list[VersionSet]) -> None:
-    """A write replaces every version that it has seen and has a greater stamp."""
-    a, b, _ = held
-    seen = a.merge(b)
-    written = seen.write(Write(Stamp(seen.time_max + 1, "writer")))
-    assert written.merge(a).merge(b) == written
-    assert all(version.stamp < written.newest.stamp for version in seen.versions)
-
-
-def test_concurrent_writes_are_siblings_until_a_write_has_seen_both() -> None:
-    """Two concurrent writes both remain; a third write that has seen them replaces both."""
-    one, two = EMPTY.write(Write(Stamp(1, "a"))), EMPTY.write(Write(Stamp(2, "b")))
-    both = one.merge(two)
-    assert len(both.versions) == 2
-    assert len(both.write(Write(Stamp(3, "a"))).merge(one).merge(two).versions) == 1
+def test_shown_context_takes_the_current_writers_and_then_the_latest_that_fit():
+    by_priority = {"c": 2, "e": 1, "a": 9, "ü" * 10: 8, "d": 7, "b": 7}
+    one = VersionSet.of(by_priority, [Write(Stamp(1, "e")), Write(Stamp(2, "c"))])
+    for size_bytes_max in range(130):
+        expected = []
+        for actor in by_priority:
+            names = [*expected, actor]
+            if len("".join(names).encode()) + (len(names) + 1) * ENTRY_SIZE_BYTES <= size_bytes_max:
+                expected = names
+        assert list(one.shown_context(size_bytes_max).items()) == [
+            (name, by_priority[name]) for name in sorted(expected)
+        ]

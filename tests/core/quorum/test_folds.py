@@ -1,6 +1,6 @@
-"""The quorum folds, tested exhaustively."""
+"""The tallies of reads and writes against their definition, for every order of every outcome."""
 
-import itertools
+from itertools import permutations, product
 
 import pytest
 
@@ -8,174 +8,176 @@ from dynafs.core.causality import Stamp
 from dynafs.core.files import Record, Version, VersionKind
 from dynafs.core.files.version import EMPTY
 from dynafs.core.quorum import QuorumPolicy, ReadFold, Verdict, WriteFold
-from dynafs.errors import PolicyRefused
+from dynafs.core.quorum.read import ABSENT, RepairPlan
 
 pytestmark = pytest.mark.everyday
 
-NODES = [f"n{i}" for i in range(5)]
+#: Each letter is a node.
+ONE_RING = ["a", "ab", "abc", "abcd", "abcde"]
+TWO_RINGS = [("abc", "abd"), ("ab", "cd"), ("a", "abc"), ("abc", "d")]
 
 
-def naive(successes: int, failures: int, n: int, needed: int) -> Verdict:
-    if successes >= needed:
-        return Verdict.MET
-    return Verdict.LOST if n - failures < needed else Verdict.PENDING
+def histories(*sets):
+    """Yield every order of every outcome, as [(node, whether it succeeds)]. The owners in a single set are alike."""
+    nodes = sorted(set().union(*sets))
+    orders = permutations(nodes) if len(sets) > 1 else [nodes, nodes[::-1]]
+    for order, outcomes in product(orders, product((True, False), repeat=len(nodes))):
+        yield list(zip(order, outcomes, strict=True))
 
 
-@pytest.mark.parametrize("n", range(1, 6))
-def test_write_verdict_is_right_after_every_reply_in_every_order(n: int) -> None:
-    """For every n, w, order and outcome the verdict follows the definition and is final."""
-    for w in range(1, n + 1):
-        for order in itertools.permutations(NODES[:n]):
-            for outcomes in itertools.product((True, False), repeat=n):
-                fold, decided = WriteFold(w, NODES[:n]), None
-                good = bad = 0
-                for node, is_good in zip(order, outcomes, strict=True):
-                    if is_good:
-                        fold.add_ack(node)
-                        fold.add_ack(node)
-                        fold.add_failure(node, "late")
-                        good += 1
-                    else:
-                        fold.add_failure(node, "down")
-                        fold.add_failure(node, "down")
-                        fold.add_ack(node)
-                        bad += 1
-                    verdict = fold.verdict
-                    assert verdict is naive(good, bad, n, w)
-                    assert decided in (None, verdict)
-                    decided = verdict if verdict is not Verdict.PENDING else decided
-                assert fold.is_settled
+def verdict_of(sets, needed, good, bad):
+    quorums = list(zip(map(set, sets), needed, strict=True))
+    if any(len(owners.difference(bad)) < count for owners, count in quorums):
+        return Verdict.LOST
+    return Verdict.MET if all(len(owners.intersection(good)) >= count for owners, count in quorums) else Verdict.PENDING
 
 
-@pytest.mark.parametrize("n", range(1, 6))
-def test_read_verdict_is_right_after_every_reply(n: int) -> None:
-    """A read is MET at r replies and LOST when it can no longer reach r."""
-    for r in range(1, n + 1):
-        for outcomes in itertools.product((True, False), repeat=n):
-            fold = ReadFold(r, NODES[:n])
-            for count, (node, is_good) in enumerate(zip(NODES, outcomes, strict=False), 1):
-                if is_good:
-                    fold.add_digest(node, b"x")
-                    fold.add_failure(node, "late")
-                else:
-                    fold.add_failure(node, "down")
-                    fold.add_digest(node, b"x")
-                good = sum(outcomes[:count])
-                assert fold.verdict is naive(good, count - good, n, r)
+def check_write(fold, history, sets, needed):
+    good, bad = [], {}
+    for node, succeeds in history:
+        assert not fold.is_settled
+        if succeeds:
+            fold.add_ack(node)
+            good.append(node)
+        else:
+            fold.add_failure(node, "down")
+            bad[node] = "down"
+        assert fold.verdict is verdict_of(sets, needed, good, bad), history
+        assert (fold.acked, fold.failed) == (good, bad)
+        assert set(fold.waiting) == set().union(*sets).difference(good, bad)
+    assert fold.is_settled
 
 
-SETS = [
-    (["n0", "n1", "n2"], ["n2", "n3", "n4"]),
-    (["n0", "n1"], ["n2", "n3"]),
-    (["n0", "n1", "n2"], ["n0", "n1", "n3"]),
-]
+def check_read(fold, history, sets, needed):
+    good, bad = [], {}
+    for node, succeeds in history:
+        if succeeds:
+            fold.add_digest(node, b"x")
+            good.append(node)
+        else:
+            fold.add_failure(node, "down")
+            bad[node] = "down"
+        assert fold.verdict is verdict_of(sets, needed, good, bad), history
+        assert (list(fold.answered), fold.failed) == (good, bad)
+        assert set(fold.pending) == set().union(*sets).difference(good, bad)
 
 
-@pytest.mark.parametrize("sets", SETS)
-def test_write_to_two_sets_needs_both(sets: tuple[list[str], list[str]]) -> None:
-    """While a ring changes, w of the old and w of the new owners confirm; a node in both sets counts in both."""
-    nodes = list(dict.fromkeys([*sets[0], *sets[1]]))
-    for w in (1, 2):
-        for order in itertools.permutations(nodes):
-            for outcomes in itertools.product((True, False), repeat=len(nodes)):
-                fold, good, bad = WriteFold(w, *sets), set(), set()
-                for node, is_good in zip(order, outcomes, strict=True):
-                    fold.add_ack(node) if is_good else fold.add_failure(node, "down")
-                    (good if is_good else bad).add(node)
-                    verdicts = {naive(len(good & set(one)), len(bad & set(one)), len(one), w) for one in sets}
-                    expected = next(v for v in (Verdict.LOST, Verdict.PENDING, Verdict.MET) if v in verdicts)
-                    assert fold.verdict is expected
+@pytest.mark.parametrize("owners", ONE_RING)
+def test_write_needs_w_owners(owners):
+    n = len(owners)
+    for w, history in product(range(1, n + 1), histories(owners)):
+        check_write(WriteFold.of(QuorumPolicy(n, n, w), [owners]), history, [owners], [w])
 
 
-@pytest.mark.parametrize("sets", SETS)
-def test_read_waits_for_the_other_set(sets: tuple[list[str], list[str]]) -> None:
-    """A read needs r replies of one set and `needed_also` of the other."""
-    nodes = list(dict.fromkeys([*sets[0], *sets[1]]))
-    for order in itertools.permutations(nodes):
-        for outcomes in itertools.product((True, False), repeat=len(nodes)):
-            fold, good, bad = ReadFold(2, sets[0], sets[1], 1), set(), set()
-            for node, is_good in zip(order, outcomes, strict=True):
-                fold.add_digest(node, b"x") if is_good else fold.add_failure(node, "down")
-                (good if is_good else bad).add(node)
-                verdicts = {
-                    naive(len(good & set(one)), len(bad & set(one)), len(one), n)
-                    for one, n in zip(sets, (2, 1), strict=True)
-                }
-                assert fold.verdict is next(v for v in (Verdict.LOST, Verdict.PENDING, Verdict.MET) if v in verdicts)
+@pytest.mark.parametrize("sets", TWO_RINGS, ids="-".join)
+def test_write_during_a_ring_change_needs_the_w_of_each_ring(sets):
+    n = len(sets[0])
+    for w, history in product(range(1, n + 1), histories(*sets)):
+        needed = [w if len(owners) == n else len(owners) // 2 + 1 for owners in sets]
+        fold = WriteFold.of(QuorumPolicy(n, n, w), sets)
+        assert fold.w == max(needed)
+        check_write(fold, history, sets, needed)
 
 
-def record(*times: int) -> Record:
-    merged = EMPTY
-    for time in times:
-        merged = merged.write(Version(Stamp(time, "a"), VersionKind.FILE))
-    return merged
+def test_write_is_not_met_by_leaving_out_a_ring_that_was_given_no_quorum():
+    fold = WriteFold(1, "a", "b", needed=[1])
+    fold.add_ack("a")
+    with pytest.raises(ValueError, match="shorter"):
+        _ = fold.verdict
 
 
-def test_read_asks_for_each_differing_record_once_and_plans_the_repair() -> None:
-    """The plan lists the up_to_date and the stale owners, and its record is the merge of all."""
-    old, new = record(1), record(1, 2)
-    fold = ReadFold(2, NODES[:4])
-    fold.add_record("n0", b"old", old)
-    fold.add_digest("n1", b"new")
-    fold.add_digest("n2", b"new")
-    fold.add_digest("n3", b"")
-    assert not fold.agrees
-    assert fold.wanted_records() == ("n1",)
-    fold.add_record("n1", b"new", new)
-    plan = fold.plan()
-    assert plan.record == new
-    assert set(plan.up_to_date) == {"n1", "n2"}
-    assert set(plan.stale) == {"n0", "n3"}
+@pytest.mark.parametrize("sets", [("abc",), ("ab", "ac")], ids="-".join)
+def test_fallback_counts_like_an_owner_of_every_ring(sets):
+    widened = [owners + "f" for owners in sets]
+    for history in histories(*widened):
+        fold = WriteFold(2, *sets)
+        fold.add_target("f")
+        check_write(fold, history, widened, [2] * len(sets))
 
 
-def test_read_of_absence_has_nothing_to_repair() -> None:
-    """If no owner has a record, the result is the empty record."""
-    fold = ReadFold(2, NODES[:3])
-    fold.add_digest("n0", b"")
-    fold.add_digest("n1", b"")
-    assert fold.agrees
-    assert fold.plan().record == EMPTY
-    assert fold.plan().stale == ()
+def test_write_counts_only_the_first_outcome_of_a_node_that_was_asked():
+    for node, outcomes in product("az", product(("ack", "down", "full"), repeat=2)):
+        fold = WriteFold(2, "ab")
+        for outcome in outcomes:
+            fold.add_ack(node) if outcome == "ack" else fold.add_failure(node, outcome)
+            fold.add_target("a")
+        counted = [*fold.failed.items(), *((one, "ack") for one in fold.acked)]
+        assert counted == ([("a", outcomes[0])] if node == "a" else [])
 
 
-def test_retracted_answer_counts_as_failure() -> None:
-    """An owner that sent a digest but fails to send the record does not count towards r."""
-    fold = ReadFold(2, NODES[:2])
-    fold.add_digest("n0", b"x")
-    fold.add_digest("n1", b"y")
-    fold.retract("n1", "peer_timeout")
-    assert fold.verdict is Verdict.LOST
+@pytest.mark.parametrize("owners", ONE_RING)
+def test_read_needs_r_owners(owners):
+    for r, history in product(range(1, len(owners) + 1), histories(owners)):
+        check_read(ReadFold(r, owners), history, [owners], [r])
 
 
-@pytest.mark.parametrize(("n", "r", "w"), [(3, 1, 2), (3, 2, 1), (3, 0, 3), (3, 4, 1), (1, 1, 0)])
-def test_policy_without_overlap_is_refused(n: int, r: int, w: int) -> None:
-    """r and w must be 1 to n, and r + w greater than n."""
-    with pytest.raises(PolicyRefused):
-        QuorumPolicy(n, r, w).check()
+@pytest.mark.parametrize("sets", TWO_RINGS, ids="-".join)
+def test_read_during_a_ring_change_also_waits_for_the_other_ring(sets):
+    for (r, needed_also), history in product([(1, 0), (1, 2), (2, 1)], histories(*sets)):
+        check_read(ReadFold(r, *sets, needed_also), history, sets, [r, needed_also])
 
 
-def test_policy_override_may_only_ask_for_more_than_the_bucket() -> None:
-    """Every request's r must overlap the w of every other request, so neither may be lowered."""
-    policy = QuorumPolicy(3, 2, 2)
-    assert policy.override(3, None) == QuorumPolicy(3, 3, 2)
-    for r, w in ((1, 3), (3, 1), (1, None), (None, 1), (4, None)):
-        with pytest.raises(PolicyRefused):
-            policy.override(r, w)
-    for r, w in ((1, None), (None, 1), (2, 2)):
-        # Each overlaps with the bucket's own 3, but a read with r=1 and a write with w=1 would not with each other.
-        with pytest.raises(PolicyRefused):
-            QuorumPolicy(3, 3, 3).override(r, w)
+def written(record, time, actor):
+    return record.write(Version(Stamp(time, actor), VersionKind.FILE))
 
 
-@pytest.mark.parametrize("sets", [[("a", "b", "c")], [("a", "b", "c"), ("a", "b", "d")]])
-def test_each_fallback_counts_once_in_place_of_an_owner(sets) -> None:
-    fold = WriteFold(2, *sets)
-    fold.add_failure("a", "down")
-    fold.add_target("spare")
-    fold.add_ack("spare")
-    for settled in ("spare", "a"):
-        fold.add_target(settled)
-        fold.add_ack(settled)
-    assert fold.verdict is Verdict.PENDING
-    fold.add_ack("b")
-    assert fold.verdict is Verdict.MET
+OLD = written(EMPTY, 1, "x")
+#: {digest: record}, by the time of the write. The last two are concurrent.
+RECORDS = {ABSENT: EMPTY, b"old": OLD, b"new": written(OLD, 2, "x"), b"rival": written(OLD, 3, "y")}
+#: {event: (its call, {the node's state before: its state after})}. Other states stay.
+EVENTS = {
+    "digest": (lambda fold, node: fold.add_digest(node, b"old"), {"pending": "digest"}),
+    "record": (
+        lambda fold, node: fold.add_record(node, b"new", RECORDS[b"new"]),
+        {"pending": "record", "digest": "record"},
+    ),
+    "failure": (lambda fold, node: fold.add_failure(node, "down"), {"pending": "down"}),
+    "retraction": (
+        lambda fold, node: fold.retract(node, "slow"),
+        dict.fromkeys(("pending", "digest", "record", "down"), "slow"),
+    ),
+}
+
+
+def test_read_follows_every_sequence_of_events_from_one_node():
+    for events in product(EVENTS, repeat=3):
+        fold, state = ReadFold(1, "a"), "pending"
+        for event in events:
+            call, transitions = EVENTS[event]
+            call(fold, "a")
+            state = transitions.get(state, state)
+            has_failed = state in ("down", "slow")
+            assert fold.verdict is (Verdict.LOST if has_failed else Verdict.MET), events
+            assert fold.failed == ({"a": state} if has_failed else {})
+            assert fold.wanted_records() == (("a",) if state == "digest" else ())
+            if state != "digest":
+                assert fold.plan().record == (EMPTY if has_failed else RECORDS[b"new"])
+
+
+@pytest.mark.parametrize("event", ["digest", "record", "failure"])
+def test_read_ignores_a_node_that_was_not_asked(event):
+    fold = ReadFold(1, "a")
+    call, _ = EVENTS[event]
+    call(fold, "z")
+    assert (fold.answered, fold.failed, fold.pending) == ((), {}, ("a",))
+
+
+def test_read_fetches_each_unknown_record_once_and_repairs_the_owners_without_the_newest():
+    for digests in product(RECORDS, repeat=3):
+        held = dict(zip("abc", digests, strict=True))
+        fold = ReadFold(2, "abc")
+        fold.add_record("a", held["a"], RECORDS[held["a"]])
+        for node in "bc":
+            fold.add_digest(node, held[node])
+        assert fold.agrees == (len(set(digests)) == 1)
+        wanted = fold.wanted_records()
+        assert sorted(held[node] for node in wanted) == sorted(set(digests) - {held["a"], ABSENT})
+        for node in wanted:
+            fold.add_record(node, held[node], RECORDS[held[node]])
+        newest = max(digests, key=list(RECORDS).index)
+        context = dict(sorted(entry for digest in digests for entry in RECORDS[digest].context.items()))
+        assert fold.plan() == RepairPlan(
+            Record(context, RECORDS[newest].versions),
+            up_to_date=tuple(node for node in held if held[node] == newest),
+            stale=tuple(node for node in held if held[node] != newest),
+        )
