@@ -89,6 +89,8 @@ class Gatekeeper:
         names = [*listens, "localhost", *settings.allowed_hosts, *own_names]
         found = [authority_of(name if name.count(":") < 2 else f"[{name.strip('[]')}]") for name in names]
         self._hosts = {one.host for one in found if one is not None}
+        #: the last host that `_is_own` has accepted; nearly all requests name the same one
+        self._usual_host: str | None = None
 
     def check(self, method: str, host: str | None, headers: Mapping[str, str]) -> None:
         """Raise OriginRefused if the page that caused a request, or the host that it names, is not allowed.
@@ -103,7 +105,7 @@ class Gatekeeper:
             raise OriginRefused(
                 f"requests of foreign pages are refused (Origin {origin[:200]}, Host {(host or '')[:200]})"
             )
-        if not self._needs_key and host is not None and not self._is_own(host):
+        if not self._needs_key and host is not None and host != self._usual_host and not self._is_own(host):
             # A page on an attacker's domain can point that domain at this node; the Host header gives it away. An IP
             # address proves that no domain was involved, and browsers never leave the header out.
             raise OriginRefused(f"unknown host {host[:200]!r}; add it to http.allowed_hosts")
@@ -126,7 +128,10 @@ class Gatekeeper:
 
     def _is_own(self, host: str) -> bool:
         authority = authority_of(host)
-        return authority is not None and (authority.is_ip or authority.host in self._hosts)
+        if authority is not None and (authority.is_ip or authority.host in self._hosts):
+            self._usual_host = host
+            return True
+        return False
 
 
 def _is_same_origin(origin: str, host: str) -> bool:

@@ -87,6 +87,8 @@ class ConnectionLimits:
         self.total = _Group()
         #: {address: its connections}; without loopback, where a proxy may stand for any number of clients
         self.by_address: dict[str, _Group] = {}
+        #: {address, or "" for none: the groups in which its connections count}
+        self._groups: dict[str, tuple[_Group, ...]] = {"": (self.total,)}
         #: {connection: the address it counts for, "" for none}
         self._members: dict[Limited, str] = {}
         #: {connection: bytes of its unfinished header section}, the oldest first
@@ -120,8 +122,8 @@ class ConnectionLimits:
             return "address"
         self._members[connection] = address
         if address:
-            self.by_address.setdefault(address, _Group())
-        for one in self._groups(address):
+            self._groups[address] = (self.total, self.by_address.setdefault(address, _Group()))
+        for one in self._groups[address]:
             one.count += 1
             one.fresh[connection] = now_s
         return ""
@@ -133,7 +135,7 @@ class ConnectionLimits:
             return
         if self._pending:
             self._forget_pending(connection)
-        for group in self._groups(address):
+        for group in self._groups[address]:
             group.idle.pop(connection, None)
             group.fresh.pop(connection, None)
 
@@ -145,7 +147,7 @@ class ConnectionLimits:
     def add_transfer(self, connection: Limited, transfer: Transfer) -> None:
         """Judge the connection by this transfer, until it is idle or has another."""
         if (address := self._members.get(connection)) is not None:
-            for group in self._groups(address):
+            for group in self._groups[address]:
                 group.transfers[connection] = transfer
 
     def end_request(self, connection: Limited) -> None:
@@ -155,7 +157,7 @@ class ConnectionLimits:
             return
         if self.receiving:
             self.receiving.discard(connection)
-        for group in self._groups(address):
+        for group in self._groups[address]:
             group.idle[connection] = None
             if connection in group.transfers:
                 del group.transfers[connection]
@@ -176,13 +178,14 @@ class ConnectionLimits:
             return
         self._forget_pending(connection)
         self.receiving.discard(connection)
-        for group in self._groups(address):
+        for group in self._groups[address]:
             group.count -= 1
             group.transfers.pop(connection, None)
             group.fresh.pop(connection, None)
             group.idle.pop(connection, None)
         if address and not self.by_address[address].count:
             del self.by_address[address]
+            del self._groups[address]
 
     def add_refused(self, connection: Limited) -> None:
         """Keep a rejected connection until its client has read the reason, or newer ones replace it."""
@@ -195,9 +198,6 @@ class ConnectionLimits:
     def remove_refused(self, connection: Limited) -> None:
         """Remove a rejected connection."""
         self._refused.pop(connection, None)
-
-    def _groups(self, address: str) -> tuple[_Group, ...]:
-        return (self.total, self.by_address[address]) if address else (self.total,)
 
     def _forget_pending(self, connection: Limited) -> None:
         self.pending_size_bytes -= self._pending.pop(connection, 0)

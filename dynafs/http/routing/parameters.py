@@ -35,6 +35,8 @@ def decoded(raw: str, field: str) -> str:
 def file_name(rest: str) -> FileName:
     """Return the file that BUCKET/PATH, still percent-encoded, names. Raises NameInvalid."""
     bucket, _, path = rest.partition("/")
+    if "%" not in rest and rest.isascii():
+        return FileName.parse(bucket, path)
     return FileName.parse(decoded(bucket, "bucket"), decoded(path, "path"))
 
 
