@@ -18,6 +18,10 @@ MOVED = {
 ALIASES = {f"dynafs.{name}": f"dynafs.{group}.{name}" for group, names in MOVED.items() for name in names} | {
     "dynafs.admin.notices.herald": "dynafs.admin.notices.notifier",
     "dynafs.cli.nodes.cures": "dynafs.cli.nodes.advice",
+    "dynafs.http.fast_path.whole_files": "dynafs.http.download",
+    "dynafs.http.native.fast_path": "dynafs.http.native.router",
+    "dynafs.http.s3.fast_path_reads": "dynafs.http.s3.fast_path",
+    "dynafs.http.s3.fast_path_writes": "dynafs.http.fast_path.request",
     "dynafs.mirror.s3.cures": "dynafs.mirror.s3.advice",
     "dynafs.services.ground": "dynafs.services.dependencies",
 }

@@ -7,9 +7,10 @@ Rule: aiohttp's low-level server hands each request to one `Router`. It finds th
 (`native.route_table`) by the raw path, because names may contain "..", "%2F" or spaces and must not be normalised. It
 checks rights, parses parameters and JSON bodies, and calls the handler, which calls services and returns a response.
 Bodies stream both ways; a download that cannot be finished cuts the connection, so a short body is never taken for a
-whole one. Fast-path reads of small files, which are most requests of many clients, pass by aiohttp: see `fast_path`.
+whole one. Small requests, which are most requests of many clients, have a faster parser: see `fast_path`.
 
-S3 clients have a listener of their own, with the same limits, log and access keys: see `s3` and `exchange`.
+S3 clients have a listener of their own, with the same limits, log and access keys: see `s3`.
+The requests of all listeners and of both parsers pass one pipeline: see `request` and `exchange`.
 Metrics, logs and traces all get the same record of a request: see `recording`.
 
 A connection costs little until it has a request, and the number of connections, their headers and their descriptors are

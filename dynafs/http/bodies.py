@@ -15,13 +15,10 @@ from dynafs.api.choices import choices_hint
 from dynafs.config import HttpSettings
 from dynafs.config.user_files import without_bom
 from dynafs.errors import BodyIncomplete, RequestInvalid
-from dynafs.http.access.callers import share_of
-from dynafs.http.access.permit import recheck
 from dynafs.http.connections.intake import ChunkedIntake, Intake, SizedIntake
 from dynafs.http.connections.pace import Pace
 from dynafs.http.fields import check_plain_body
 from dynafs.http.request import ClientRequest
-from dynafs.local.peers.waking import UNWATCHED
 
 #: Above it a float skips whole numbers.
 EXACT_NUMBER_MAX = 1 << 53
@@ -34,13 +31,7 @@ T = TypeVar("T")
 _FIELD = re.compile(r"field `([^`]{1,64})`|`\$\.([^`]{1,64})`|`(key)` in `\$`")
 
 
-async def invite_body(request: web.BaseRequest) -> None:
-    """Send 100 Continue to a client that waits for it before it sends the body."""
-    if isinstance(request, ClientRequest):
-        await request.invite_body()
-
-
-async def body_of(request: web.BaseRequest, pace: Pace, size_bytes_min: int | None = None) -> AsyncIterator[bytes]:
+async def body_of(request: ClientRequest, pace: Pace, size_bytes_min: int | None = None) -> AsyncIterator[bytes]:
     """Yield the request's body in pieces.
 
     size_bytes_min: a hint at the size of a body that has no Content-Length.
@@ -48,16 +39,16 @@ async def body_of(request: web.BaseRequest, pace: Pace, size_bytes_min: int | No
     `recheck`.
     """
     content = request.content
-    waking = request.client.waking if isinstance(request, ClientRequest) else UNWATCHED
+    waking = request.client.waking
     pace.excuse_pauses(waking)
-    await invite_body(request)
+    await request.invite_body()
     intake = None if content.is_eof() else _intake_of(request, size_bytes_min)
     piece_size_bytes = 0
     try:
         while not content.at_eof():
             # The request's own turn covers the first piece. Waiting pieces would make its client look like a crowd.
             if intake is not None and piece_size_bytes:
-                await cast("ClientRequest", request).client.ticket.next_turn(piece_size_bytes)
+                await request.client.ticket.next_turn(piece_size_bytes)
             # Nothing changes the intake's buffer any more, so it can stand in for a copy.
             if intake is not None and (piece := cast("bytes", await intake.receive())):
                 pace.move(len(piece))
@@ -65,11 +56,10 @@ async def body_of(request: web.BaseRequest, pace: Pace, size_bytes_min: int | No
                 if pace.is_behind:
                     pace.move(len(piece))
             else:
-                if isinstance(request, ClientRequest):
-                    request.client.wait_for(pace)
+                request.client.wait_for(pace)
                 piece = await pace.receive(_next_piece(content))
             await waking.wait()
-            await recheck(request)
+            await request.recheck()
             if piece_size_bytes := len(piece):
                 yield piece
             del piece  # no budget covers it while the node waits for the client
@@ -84,10 +74,8 @@ async def body_of(request: web.BaseRequest, pace: Pace, size_bytes_min: int | No
         raise BodyIncomplete("the client closed the connection") from None
 
 
-def _intake_of(request: web.BaseRequest, size_bytes_min: int | None) -> Intake | None:
+def _intake_of(request: ClientRequest, size_bytes_min: int | None) -> Intake:
     """Return what receives a body in threads."""
-    if not isinstance(request, ClientRequest):
-        return None
     if size_bytes := request.content_length:
         return SizedIntake(request.client, request.content, size_bytes)
     return ChunkedIntake(request.client, request.content, size_bytes_min)
@@ -105,14 +93,14 @@ async def _next_piece(content: StreamReader) -> bytes:
     return piece
 
 
-async def small_body(request: web.BaseRequest, settings: HttpSettings, size_bytes_max: int) -> bytes:
+async def small_body(request: ClientRequest, settings: HttpSettings, size_bytes_max: int) -> bytes:
     """Read and return a body of at most `size_bytes_max`.
 
     Raises RequestInvalid for a larger one, NotSupported for a content coding or a digest, and the errors of `body_of`.
     """
     check_plain_body(request.headers)
     whole = bytearray()
-    async for piece in body_of(request, Pace(share_of(request), settings)):
+    async for piece in body_of(request, Pace(request.share, settings)):
         whole += piece
         if len(whole) > size_bytes_max:
             raise RequestInvalid("body", f"at most {size_bytes_max} bytes here")

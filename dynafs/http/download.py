@@ -14,13 +14,14 @@ from dynafs.core.files import FileName, Version
 from dynafs.core.files.conditions import Conditions, Validators, needs_contents, select_ranges
 from dynafs.core.files.layout import SLICE_SIZE_BYTES
 from dynafs.core.files.ranges import ByteRange
-from dynafs.http.access.audit import subject_of
-from dynafs.http.access.permit import recheck
 from dynafs.http.connections.feeder import Feeder
 from dynafs.http.connections.outflow import Outflow
 from dynafs.http.connections.outlet import Data
+from dynafs.http.fast_path.loaded_body import LoadedBody
 from dynafs.http.fast_path.ready import ReadyResponse
-from dynafs.http.responses import not_modified_response, part_headers
+from dynafs.http.fast_path.request import FastRequest
+from dynafs.http.request import GeneralPathNeeded, Request
+from dynafs.http.responses import not_modified_fields, part_headers
 from dynafs.objects.gateway import FileGateway
 
 #: Beside this many downloads, another one begins paced: most of them are slow, and would drop their first slices.
@@ -46,7 +47,7 @@ class _Multipart(NamedTuple):
 
 
 class Sender:
-    """Sends parts of files. One per node."""
+    """Sends parts of files. Each API has its own, so a crowd of downloads is counted for each API separately."""
 
     def __init__(self, files: FileGateway, settings: HttpSettings) -> None:
         self._files = files
@@ -58,7 +59,7 @@ class Sender:
 
     async def respond(
         self,
-        request: web.BaseRequest,
+        request: Request,
         name: FileName,
         version: Version,
         fields: dict[str, str],
@@ -76,7 +77,7 @@ class Sender:
             current = Validators(version.etag, version.modified_ms // 1000)
             now_s = time.time()
             if not needs_contents(conditions, current, now_s):
-                return not_modified_response(fields)
+                return ReadyResponse(304, not_modified_fields(fields))
             ranges = select_ranges(conditions, current, version.size_bytes, now_s) or ()
         ranges = rule(ranges)
         if len(ranges) == 1:
@@ -85,7 +86,7 @@ class Sender:
 
     async def send(
         self,
-        request: web.BaseRequest,
+        request: Request,
         name: FileName,
         version: Version,
         status: int,
@@ -95,14 +96,17 @@ class Sender:
     ) -> web.StreamResponse:
         """Send the whole file, one range, or several as multipart/byteranges. A HEAD may have one range at most."""
         if status < 400:  # not the error page of a website
-            subject_of(request).version = version
-        ranges = ranges or [ByteRange(0, version.size_bytes)]
-        if len(ranges) == 1:
-            start, stop = ranges[0]
+            request.subject.version = version
+        if len(ranges) <= 1:
+            start, stop = ranges[0] if ranges else (0, version.size_bytes)
             if request.method == "HEAD":
                 return ReadyResponse(status, {**fields, "Content-Length": str(stop - start)})
             if version.inline is not None and version.envelope is None:
                 return ReadyResponse(status, fields, version.inline[start:stop])
+            if isinstance(request, FastRequest) and customer_key is None:
+                return await self._send_whole(request, name, version, status, fields, ranges[0] if ranges else None)
+        request = request.general
+        ranges = ranges or [ByteRange(0, version.size_bytes)]
         response = web.StreamResponse(status=status, headers=fields)
         frame = _frame(version, ranges, part_headers(response.headers)) if len(ranges) > 1 else None
         size_bytes = sum(stop - start for start, stop in ranges)
@@ -120,11 +124,33 @@ class Sender:
             with closing(feeder):
                 if frame is None:
                     take_turn = partial(outflow.take_turn, request)
-                    write_body = partial(feeder.send, take_turn, partial(recheck, request))
+                    write_body = partial(feeder.send, take_turn, request.recheck)
                     return await outflow.respond(request, response, write_body)
                 return await outflow.send(request, response, _framed(feeder, frame))
         finally:
             self._feeders.remove(feeder)
+
+    async def _send_whole(
+        self,
+        request: FastRequest,
+        name: FileName,
+        version: Version,
+        status: int,
+        fields: dict[str, str],
+        wanted: ByteRange | None,
+    ) -> ReadyResponse:
+        """Load a file or a range in one piece, and send it. Raises GeneralPathNeeded if it has to be streamed."""
+        start, stop = wanted or (0, version.size_bytes)
+        if version.inline is not None:  # it is encrypted, and a download decrypts it
+            download = await self._files.open(name, version, [(start, stop)])
+            return ReadyResponse(status, fields, b"".join([piece.data async for piece in download.pieces()]))
+        outflow = Outflow.of(request, self._settings, name)
+        loaded = await self._files.read_whole(name, version, outflow, wanted)
+        if loaded is None:
+            raise GeneralPathNeeded
+        head = ReadyResponse(status, {**fields, "Content-Length": str(stop - start)})
+        await request.send_loaded(head, LoadedBody(*loaded, outflow, self._files, name, version, start, stop))
+        return head
 
 
 async def _framed(feeder: Feeder, frame: _Multipart) -> AsyncIterator[Data]:

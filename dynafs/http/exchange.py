@@ -1,4 +1,8 @@
-"""What surrounds the response to any request: limits, the request log, metrics and the audit log.
+"""The pipeline that every request passes, from either parser: admission, errors, and its record.
+
+`Exchange.run` calls the `answer` of the request's server. That authenticates the request, has it admitted here, and
+passes it to a router, which authorizes it and calls its handler. `run` turns an error into a response, and records the
+request for metrics, traces and the audit log.
 
 All APIs of a node share one `Exchange`, so that a client cannot have more by using several of them.
 """
@@ -8,6 +12,7 @@ import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
+from typing import TypeVar
 
 from aiohttp import web
 
@@ -25,17 +30,16 @@ from dynafs.errors import (
     VersionNotSupported,
 )
 from dynafs.errors.tracebacks import drop_tracebacks
-from dynafs.http.access.audit import DETAILS, NOTE_READ, SUBJECT, AuditLog, subject_of
-from dynafs.http.access.callers import CALLER, CLIENT, UNKNOWN, Caller, client_of
-from dynafs.http.access.proxies import Peer
-from dynafs.http.access.rate_limits import ADMIT_AGAIN, RateLimits
+from dynafs.http.access.audit import AuditLog
+from dynafs.http.access.callers import UNKNOWN, Caller, client_of
+from dynafs.http.access.rate_limits import RateLimits
 from dynafs.http.bucket_errors import with_bucket
-from dynafs.http.failures import count_failed_request, note_failure
+from dynafs.http.failures import note_failure
 from dynafs.http.fast_path.ready import ReadyResponse
-from dynafs.http.fields import Headers
+from dynafs.http.fast_path.request import FastRequest
 from dynafs.http.heartbeat import Heartbeat
 from dynafs.http.recording.record import CLIENT_LEFT, RequestRecord, Subject
-from dynafs.http.request import ClientRequest
+from dynafs.http.request import ClientRequest, GeneralPathNeeded, Request
 from dynafs.http.request_log import RequestLog
 from dynafs.http.responses import EVENT_STREAM
 from dynafs.local.threads.sockets import is_moving
@@ -47,8 +51,9 @@ HEADER_FRAME_SIZE_BYTES = 4
 #: What a request that fails on the server's side may have held besides its body: a copy or a download reads chunks.
 READ_SIZE_BYTES = 4 << 20
 
-Answer = Callable[[ClientRequest], Awaitable[web.StreamResponse]]
-Refuse = Callable[[ClientRequest, DynafsError], web.StreamResponse]
+R = TypeVar("R", bound=Request)
+#: Returns the response to a request, or raises DynafsError.
+Answer = Callable[[R], Awaitable[web.StreamResponse]]
 
 
 class Exchange:
@@ -60,59 +65,86 @@ class Exchange:
         self._local_nodes = services.local_nodes
         self.waking = services.waking
         self.scheduler = Scheduler(time.monotonic, ThreadShare(is_moving), self._settings.connections_max)
-        self.rates = RateLimits(self._settings)
+        self._rates = RateLimits(self._settings)
         self._audit = AuditLog(services.settings, services.audit_logs, services.audit.latest)
         self.requests = RequestLog(services, self._audit)
 
-    async def respond(self, request: web.BaseRequest, answer: Answer, refuse: Refuse) -> web.StreamResponse:
-        """Return the response to a request, and record both.
-
-        answer: returns the response, or raises DynafsError.
-        refuse: returns the response for an error.
-        """
+    async def respond(self, request: web.BaseRequest, answer: Answer[ClientRequest]) -> web.StreamResponse:
+        """Return the response to a request on the general path."""
         assert isinstance(request, ClientRequest)
-        return await Metered(request.client.ticket, self._respond(request, answer, refuse))
+        response = await Metered(request.client.ticket, self.run(request, answer))
+        assert response is not None
+        return response
 
-    async def _respond(self, request: ClientRequest, answer: Answer, refuse: Refuse) -> web.StreamResponse:
+    async def run(self, request: R, answer: Answer[R]) -> web.StreamResponse | None:
+        """Return the response to a request, and record both; None if it has to start over on the general path."""
         began_s = time.monotonic()
+        client = request.client
         refusal = None
         heartbeat = None if request.method in ("GET", "HEAD") else Heartbeat(request)
         if heartbeat is not None:
-            request.client.dates.begin_write(request.client, request.raw_path, request.headers)
+            client.dates.begin_write(client, request.raw_path, request.headers)
         if self._audit.has_reads:
-            request[NOTE_READ] = self._note_read
+            request.note_read = self._note_read
         try:
-            if request.client.loop.time() >= self.waking.ready_until_s:
-                await self.waking.wait()
-            if heartbeat is not None and self._local_nodes.is_founding:
-                await self._local_nodes.hold_write()
-            response = await answer(request)
-        except DynafsError as error:
-            response = refuse(request, with_bucket(error, subject_of(request)))
-            refusal = error
-            note_failure(request, response.status, error)
-            _free(error, request.content.total_bytes, response.status)
-            await self._audit.slow_down(request, error)
-            if isinstance(error, BodyIncomplete | HeadersTooLarge):
-                response.force_close()
-        except (ConnectionError, asyncio.CancelledError) as error:
-            self._end(request, began_s, None, None)
-            _free(error, request.content.total_bytes)
-            raise
-        except Exception as error:  # noqa: BLE001  it is logged
-            refusal = self.requests.add_failure(error, _record_of(request, began_s))
-            response = refuse(request, refusal)
-            _free(error, request.content.total_bytes, response.status)
+            try:
+                if not request.is_fast:  # the fast path takes no request that would have to wait
+                    await self._wait_for_node(request)
+                response = await answer(request)
+            except GeneralPathNeeded:
+                raise
+            except (Exception, asyncio.CancelledError) as error:
+                # Handlers on the fast path use no stream, so their ConnectionError is not about the client.
+                if not isinstance(error, Exception) or (isinstance(error, ConnectionError) and not request.is_fast):
+                    self._end(request, began_s, None, None)
+                    _free(error, request.received_bytes)
+                    raise
+                response, refusal = await self._refuse(request, began_s, error)
+            if isinstance(request, FastRequest) and request.delivery is None:
+                request.render(response)
+        except GeneralPathNeeded:
+            assert not request.is_handed_over, "a write would be carried out twice"
+            if client.transport is None:  # the general path will not see the request
+                self._end(request, began_s, None, None)
+            return None
         finally:
             if heartbeat is not None:
                 heartbeat.stop()
-                request.client.dates.end_write()
+                client.dates.end_write()
         self._end(request, began_s, response, refusal)
-        await self._queue_stranger(request)
-        return response if heartbeat is None else await heartbeat.finish(response)
+        if request.caller is None:
+            await self._queue_stranger(request)
+        return response if heartbeat is None or request.is_fast else await heartbeat.finish(response)
+
+    async def _wait_for_node(self, request: Request) -> None:
+        """Wait while the node catches up after a freeze. A write also waits while the cluster is being founded."""
+        if request.client.loop.time() >= self.waking.ready_until_s:
+            await self.waking.wait()
+        if request.method not in ("GET", "HEAD") and self._local_nodes.is_founding:
+            await self._local_nodes.hold_write()
+
+    async def _refuse(
+        self, request: Request, began_s: float, error: Exception
+    ) -> tuple[web.StreamResponse, DynafsError]:
+        """Count a failure; return its response, and the error that this reports. Raises GeneralPathNeeded."""
+        if isinstance(error, DynafsError):
+            refusal = error
+            response = request.frontend.refuse(request, with_bucket(error, request.subject))
+            if isinstance(request, FastRequest) and request.falls_back(response.status, error):
+                raise GeneralPathNeeded
+            note_failure(request, response.status, error)
+        else:
+            refusal = self.requests.add_failure(error, _record_of(request, began_s))
+            response = request.frontend.refuse(request, refusal)
+        _free(error, request.received_bytes, response.status)
+        if not request.is_fast:  # there, a wrong key has fallen back, unless it was right when the request began
+            await self._audit.slow_down(request, refusal)
+        if isinstance(error, BodyIncomplete | HeadersTooLarge):
+            response.force_close()
+        return response, refusal
 
     def _end(
-        self, request: ClientRequest, began_s: float, response: web.StreamResponse | None, error: DynafsError | None
+        self, request: Request, began_s: float, response: web.StreamResponse | None, error: DynafsError | None
     ) -> None:
         """Record a request that has ended.
 
@@ -136,7 +168,7 @@ class Exchange:
             record.status = response.status
             record.sent_bytes = response.content_length or 0
             record.is_stream = response.content_type == EVENT_STREAM
-        elif request.method == "GET" and request.writer.output_size:
+        elif request.method == "GET" and not request.is_fast and request.general.writer.output_size:
             # It has begun and is no download. Leaving is how the reader of events ends them.
             record.status = 200
             record.is_stream = True
@@ -144,63 +176,50 @@ class Exchange:
             record.cut = CLIENT_LEFT
         if request.method == "HEAD":
             record.sent_bytes = 0
-        if self.rates.is_on:
-            self.rates.add_bytes(request.client.address, record.caller, record.received_bytes + record.sent_bytes)
+        if self._rates.is_on:
+            self._rates.add_bytes(request.client.address, record.caller, record.received_bytes + record.sent_bytes)
         self.requests.add(record)
 
-    def _note_read(self, request: web.BaseRequest, name: FileName, version: Version, sent_bytes: int) -> None:
-        assert isinstance(request, ClientRequest)
+    def _note_read(self, request: Request, name: FileName, version: Version, sent_bytes: int) -> None:
         record = _record_of(request, time.monotonic())
         record.subject = Subject(record.subject.operation, name.bucket, name.path, version=version)
         record.status = 200
         record.sent_bytes = sent_bytes
         self._audit.add_read(record)
 
-    def fail_write(self, record: RequestRecord, status: int, error: DynafsError) -> None:
-        """Note the error of a write that does not pass by `respond`."""
-        record.error = error
-        count_failed_request(record.method, status, error)
-        _free(error, record.received_bytes)
-
     async def admit(
-        self, request: ClientRequest, caller: Caller, *, is_limited: bool = True, is_status: bool = False
+        self, request: Request, caller: Caller, *, is_limited: bool = True, is_status: bool = False
     ) -> None:
         """Note the sender of a request, and wait until the request may begin.
 
         is_limited: whether the request is subject to rate limits and has to wait for its turn.
+        is_status: the request asks how the cluster is, and counts apart from the client's others.
         Raises RateLimited or Overloaded, but only for a limited request.
         """
-        request[CALLER] = caller
+        request.caller = caller
         if not is_limited:
             return
-        if (turn := self.begin(caller, request.client, request.headers, is_status=is_status)) is not None:
-            await turn
-        request[CLIENT] = request.client.ticket.client
-        if self.rates.is_on:
-            admit: Callable[[], None] = partial(self.rates.admit, request.client.address, caller)
-            admit()
-            request[ADMIT_AGAIN] = admit
-
-    def begin(self, caller: Caller, peer: Peer, headers: Headers, *, is_status: bool = False) -> Awaitable[None] | None:
-        """Note that a proven key is used, and return the request's turn if it has to wait for it.
-
-        is_status: the request asks how the cluster is, and counts apart from the client's others.
-        """
         if isinstance(caller.key, SessionKey):
             for parent in caller.key.session.parents:
                 self._key_usage.note(parent)
         elif caller.has_own_key:
             self._key_usage.note(caller.key.id)
-        client = client_of(self._settings, caller, peer, headers)
-        return peer.ticket.first_turn(f"{client} status" if is_status else client)
+        client = client_of(self._settings, caller, request.client, request.headers)
+        request.share = f"{client} status" if is_status else client
+        if (turn := request.client.ticket.first_turn(request.share)) is not None:
+            await turn
+        if self._rates.is_on:
+            request.admit_again = partial(self._rates.admit, request.client.address, caller)
+            if not request.is_rate_counted:
+                self._rates.admit(request.client.address, caller)
+                request.is_rate_counted = True
 
-    async def _queue_stranger(self, request: ClientRequest) -> None:
+    async def _queue_stranger(self, request: Request) -> None:
         """Let a request that was answered without a proven key wait for a turn of its address."""
-        if request.get(CALLER) is None:
-            client = client_of(self._settings, UNKNOWN, request.client, request.headers)
-            with suppress(Overloaded):  # another response would cost no less
-                if (turn := request.client.ticket.first_turn(client)) is not None:
-                    await turn
+        client = client_of(self._settings, UNKNOWN, request.client, request.headers)
+        with suppress(Overloaded):  # another response would cost no less
+            if (turn := request.client.ticket.first_turn(client)) is not None:
+                await turn
 
     def check_form(self, request: ClientRequest) -> None:
         """Raise VersionNotSupported, HeadersTooLarge or ExpectationFailed."""
@@ -222,7 +241,7 @@ def _free(error: BaseException, received_bytes: int, status: int = 0) -> None:
     CYCLE_BACKSTOP.add_failure(received_bytes + (READ_SIZE_BYTES if may_have_read else 0))
 
 
-def _record_of(request: ClientRequest, began_s: float) -> RequestRecord:
+def _record_of(request: Request, began_s: float) -> RequestRecord:
     """Return the record of a request, without its outcome."""
     return RequestRecord(
         request.request_id,
@@ -231,10 +250,10 @@ def _record_of(request: ClientRequest, began_s: float) -> RequestRecord:
         request.method,
         request.raw_path,
         request.headers,
-        request.get(SUBJECT) or Subject(),
+        request.subject,
         began_s,
         request.kind,
-        request.get(CALLER),
-        request.content.total_bytes,
-        details=request.get(DETAILS),
+        request.caller,
+        request.received_bytes,
+        details=request.details,
     )

@@ -3,13 +3,11 @@
 from functools import partial
 from http import HTTPStatus
 
-from aiohttp import web
-
 from dynafs.errors import DynafsError
 from dynafs.errors.blame import Blame, blame_of
 from dynafs.http.overload import count_overload
 from dynafs.http.recording.record import is_refusal
-from dynafs.http.request import OBJECTS, ClientRequest
+from dynafs.http.request import OBJECTS, Request
 from dynafs.local.observe import metrics
 from dynafs.local.observe.failures import BRIEF, REPEATED, UNPROVEN, Rule, count_failure, public_text
 
@@ -19,9 +17,8 @@ _RULES: dict[Blame, Rule] = {"node": _OWN, "cluster": _EFFECT}
 _MISTAKES = (HTTPStatus.NOT_IMPLEMENTED, HTTPStatus.HTTP_VERSION_NOT_SUPPORTED)
 
 
-def note_failure(request: web.BaseRequest, status: int, error: DynafsError) -> None:
+def note_failure(request: Request, status: int, error: DynafsError) -> None:
     """Note an error of a request, or of a part of it. The request counts as one failure at most, and as no success."""
-    assert isinstance(request, ClientRequest)
     # The retry of a bulk delete finds that some files are gone already.
     if status != HTTPStatus.NOT_FOUND:
         request.has_failed = True
@@ -35,7 +32,7 @@ def count_failed_request(method: str, status: int, error: BaseException, kind: s
     """Count an error unless it is the client's fault, and return whether it was counted.
 
     status: the HTTP status with which the error is reported.
-    kind: the kind of request. See `ClientRequest`.
+    kind: the kind of request. See `Request`.
     """
     blame = blame_of(error)
     if status < HTTPStatus.INTERNAL_SERVER_ERROR or status in _MISTAKES or blame == "nobody":

@@ -10,7 +10,7 @@ them; lists are read with `joined`. What changes the meaning of a body or of a w
 import re
 from typing import NoReturn
 
-from aiohttp import HttpVersion, HttpVersion11, web
+from aiohttp import HttpVersion, HttpVersion11
 from multidict import CIMultiDict, CIMultiDictProxy
 
 from dynafs.core.files.conditions import Conditions, unmarked
@@ -45,13 +45,12 @@ SINGLE_FIELDS = frozenset({
 _METHOD_OVERRIDES = frozenset({"x-http-method-override", "x-http-method", "x-method-override"})
 _TAG_CONDITIONS = frozenset({"if-match", "if-none-match"})
 _WRITE_CONDITIONS = _TAG_CONDITIONS | {"if-unmodified-since"}
-PRECONDITION_FIELDS = _WRITE_CONDITIONS | {"if-modified-since"}
-_CONDITIONS = PRECONDITION_FIELDS | {"if-range", "range"}
+CONDITION_FIELDS = _WRITE_CONDITIONS | {"if-modified-since", "if-range", "range"}
 #: A body in S3's own framing (which X-Amz-Content-Sha256 may be the only one to name), and a copy whose body is empty:
 #: stored as they are they would be other files.
 _FOREIGN = frozenset({"x-amz-decoded-content-length", "x-amz-copy-source", "x-amz-trailer", *_FOREIGN_DIGESTS})
 _REFUSED_ON_WRITES = _WRITE_CONDITIONS | _FOREIGN | {"content-range"}
-#: All that `check_fields` looks at in a read, and in a write. The fast path does not call it, and relies on these.
+#: All that `check_fields` looks at in a read, and in a write. The fast parser takes no request that it refuses.
 CHECKED_FIELDS = _METHOD_OVERRIDES | {"transfer-encoding"}
 CHECKED_WRITE_FIELDS = CHECKED_FIELDS | _REFUSED_ON_WRITES | {"trailer"}
 
@@ -69,7 +68,7 @@ def items_of(headers: Headers, name: str) -> list[str]:
 
 def conditions_of(headers: Headers) -> Conditions | None:
     """Return the conditions and ranges of a request, None when it has none."""
-    if not any(map(headers.__contains__, _CONDITIONS)):
+    if not any(map(headers.__contains__, CONDITION_FIELDS)):
         return None
     return Conditions(
         unmarked(joined(headers, "If-Match")),
@@ -90,22 +89,21 @@ def write_condition_of(headers: Headers) -> WriteCondition | None:
     return condition
 
 
-def check_fields(request: web.BaseRequest, *, takes_conditions: bool = False) -> None:
+def check_fields(method: str, version: HttpVersion, headers: Headers, *, takes_conditions: bool = False) -> None:
     """Raise RequestInvalid for malformed fields, NotSupported for fields that change the meaning of the request.
 
     takes_conditions: whether the write honours If-Match and If-None-Match. Content-Range on a write: RFC 9110 section
     14.5. Transfer codings but chunked, or any in HTTP/1.0, raise BodyIncomplete or NotSupported: RFC 9112 section 6.1.
     """
-    headers = request.headers
     names = {name.lower() for name in headers}
     if len(names) != len(headers):
         check_single(headers)
-    names &= CHECKED_WRITE_FIELDS if request.method in WRITE_METHODS else CHECKED_FIELDS
+    names &= CHECKED_WRITE_FIELDS if method in WRITE_METHODS else CHECKED_FIELDS
     if not names.isdisjoint(_METHOD_OVERRIDES):
         _refuse(names & _METHOD_OVERRIDES, "send the method itself; it is not overridden")
     if "transfer-encoding" in names:
-        check_transfer_coding(headers["Transfer-Encoding"], request.version)
-    if request.method in WRITE_METHODS:
+        check_transfer_coding(headers["Transfer-Encoding"], version)
+    if method in WRITE_METHODS:
         if not names.isdisjoint(_REFUSED_ON_WRITES):
             check_write_fields(headers, takes_conditions=takes_conditions)
         if "trailer" in names and (late := [n for n in items_of(headers, "Trailer") if n.lower() in _ALL_DIGESTS]):

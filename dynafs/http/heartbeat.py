@@ -13,6 +13,7 @@ from aiohttp import HttpVersion11, web
 
 from dynafs.cluster.admission.delay import on_delay
 from dynafs.http.fast_path.ready import ReadyResponse
+from dynafs.http.request import Request
 
 #: Between spaces in a body.
 SPACE_INTERVAL_S = 2.0
@@ -36,7 +37,7 @@ class EarlyResponse(NamedTuple):
 class Heartbeat:
     """The heartbeat for the request of the current task. It starts only if the request is delayed."""
 
-    def __init__(self, request: web.BaseRequest) -> None:
+    def __init__(self, request: Request) -> None:
         self._token = on_delay.set(self._start)
         self._request = request
         #: returns what to send instead of interim responses, if anything
@@ -45,8 +46,8 @@ class Heartbeat:
         self.fields: Mapping[str, str] = {}
         self._task: asyncio.Task[None] | None = None
         self._begun: tuple[web.StreamResponse, bytes] | None = None
-        self._has_sent_interim = self._is_stopped = False
-        request[HEARTBEAT] = self
+        self._is_stopped = False
+        request.heartbeat = self
 
     def _start(self) -> None:
         # Tasks that the request has started keep its context, and may outlive it.
@@ -62,15 +63,16 @@ class Heartbeat:
         request = self._request
         while request.version >= HttpVersion11:
             await asyncio.sleep(SILENCE_S_MAX)
-            if request.content.is_eof() and not request.writer.output_size and request.transport is not None:
-                self._has_sent_interim = True
-                request.transport.write(_INTERIM)
+            if request.awaits_response and request.client.transport is not None:
+                # nginx takes an interim response for the final one, and passes on all that follows until the end.
+                request.is_last = True
+                request.client.transport.write(_INTERIM)
 
     async def _send_spaces(self, early: EarlyResponse) -> None:
         await asyncio.sleep(SILENCE_S_MAX if early.is_last_resort else SPACE_INTERVAL_S)
         response = web.StreamResponse(headers={**early.fields, **self.fields, "X-Accel-Buffering": "no"})
         self._begun = response, early.prolog
-        await response.prepare(self._request)
+        await response.prepare(self._request.general)
         await response.write(early.prolog)
         while True:
             await asyncio.sleep(SPACE_INTERVAL_S)
@@ -80,14 +82,13 @@ class Heartbeat:
         """Send no more heartbeats."""
         self._is_stopped = True
         on_delay.reset(self._token)
-        del self._request[HEARTBEAT]  # a cycle would leave each request to the garbage collector
+        self._request.heartbeat = None  # a cycle would leave each request to the garbage collector
         if self._task is not None:
             self._task.cancel()
 
     async def finish(self, response: web.StreamResponse) -> web.StreamResponse:
         """Return the response to send: this one, or the early one with this one's body. Raises ConnectionError."""
-        if self._has_sent_interim:
-            # nginx takes an interim response for the final one, and passes on what follows until the connection ends.
+        if self._request.is_last:
             response.force_close()
         if self._begun is None:
             return response
@@ -96,38 +97,3 @@ class Heartbeat:
         assert isinstance(response.body, bytes)
         await begun.write(response.body.removeprefix(prolog))
         return begun
-
-
-class FastPathHeartbeat:
-    """The same for a fast-path write, which has a task of its own and is delayed only once it has its body."""
-
-    __slots__ = ("_connection", "_is_stopped", "_timer", "has_sent_interim")
-
-    def __init__(self, connection: web.RequestHandler) -> None:
-        self._connection = connection
-        self._timer: asyncio.TimerHandle | None = None
-        self._is_stopped = False
-        #: if so, the connection has to end with the response; see `Heartbeat.finish`
-        self.has_sent_interim = False
-        on_delay.set(self._start)
-
-    def _start(self) -> None:
-        if self._timer is None and not self._is_stopped:
-            self._timer = asyncio.get_running_loop().call_later(SILENCE_S_MAX, self._beat)
-
-    def _beat(self) -> None:
-        self._timer = None
-        if self._connection.transport is not None:
-            self.has_sent_interim = True
-            self._connection.transport.write(_INTERIM)
-            self._start()
-
-    def stop(self) -> None:
-        """Send no more heartbeats."""
-        self._is_stopped = True
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
-
-
-HEARTBEAT = web.RequestKey("heartbeat", Heartbeat)

@@ -14,13 +14,14 @@ from dynafs.core.files.version import ACL_FIELD, UNSTAMPED, Version, VersionKind
 from dynafs.errors import RequestInvalid
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.permit import RECHECK_S
+from dynafs.http.request import Request
 from dynafs.http.streams import News, StreamFormat, stream
 from dynafs.objects.events.event import Actor, Event
 from dynafs.objects.listening.listeners import Listener
 
 
 async def stream_events(
-    request: web.BaseRequest,
+    request: Request,
     access: Access,
     bucket: str,
     wanted: EventFilter,
@@ -39,7 +40,7 @@ async def stream_events(
         await access.permit.recheck()
         return News(b"".join([encode(shown) for event in events if (shown := await _visible(access, event))]))
 
-    return await stream(request, access.services.listeners.listen(bucket, wanted, access.key.id), news_of, form)
+    return await stream(request.general, access.services.listeners.listen(bucket, wanted, access.key.id), news_of, form)
 
 
 async def _visible(access: Access, event: Event) -> Event | None:

@@ -1,16 +1,21 @@
-"""One client request: aiohttp's, with an id, the fields of every response, and the rules for Expect and versions."""
+"""One client request, as the pipeline (`exchange`) and the handlers see it, whichever parser has read it.
 
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+`ClientRequest` comes from aiohttp's parser, and `fast_path.request.FastRequest` from the fast one.
+"""
 
-from aiohttp import EMPTY_PAYLOAD, HttpVersion10, HttpVersion11, web
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from aiohttp import EMPTY_PAYLOAD, HttpVersion, HttpVersion10, HttpVersion11, web
 
 from dynafs.aiohttp_internals import RequestInternals
+from dynafs.core.files import FileName, Version
 from dynafs.errors import DynafsError
-from dynafs.http.common_fields import completed
-from dynafs.http.dialect import NATIVE
-from dynafs.http.fields import items_of
-from dynafs.http.recording.record import Delivery
+from dynafs.http.access.callers import Caller
+from dynafs.http.access.permit import Permit
+from dynafs.http.dialect import Dialect
+from dynafs.http.fields import Headers, items_of
+from dynafs.http.recording.record import Delivery, Subject
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop, Task
@@ -20,6 +25,7 @@ if TYPE_CHECKING:
     from aiohttp.http import RawRequestMessage
 
     from dynafs.http.connections.connection import ClientConnection
+    from dynafs.http.heartbeat import Heartbeat
 
 #: aiohttp's name for the method of a request that its parser refused.
 _UNPARSED_METHOD = "UNKNOWN"
@@ -29,8 +35,63 @@ OBJECTS = "objects"
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 
 
-class ClientRequest(RequestInternals, web.BaseRequest):
-    """A request of a `ClientConnection`."""
+class GeneralPathNeeded(Exception):
+    """Makes a fast-path request start over on the general path. It must not have changed anything yet."""
+
+
+class Frontend(NamedTuple):
+    """How the API of one listener shapes its responses.
+
+    refuse: returns the response for an error.
+    completed: returns a response's headers plus those that every response of the API has.
+    """
+
+    dialect: Dialect
+    refuse: Callable[["Request", DynafsError], web.StreamResponse]
+    completed: Callable[["Request", Mapping[str, str]], dict[str, str]]
+
+
+class Request:
+    """What a parser has read, and what the pipeline and the handler have found out since."""
+
+    method: str
+    #: the request target as it was sent
+    raw_path: str
+    version: HttpVersion
+    headers: Headers
+    content_length: int | None
+    #: how much of the body has arrived
+    received_bytes: int
+    client: "ClientConnection"
+    frontend: Frontend
+    #: identifies the request in a response header and in the logs
+    request_id: str
+    is_fast = False
+    #: False if it is known to have neither a precondition nor a range
+    may_have_conditions = True
+    #: whether `Exchange.check_form` has to see it first
+    has_odd_form = False
+
+    #: None until it is admitted, or has logged in
+    caller: Caller | None = None
+    #: the name that `client_of` gave its client on admission
+    share = ""
+    permit: Permit | None = None
+    #: whether the rate limits have counted it, perhaps before it fell back to the general path
+    is_rate_counted = False
+    #: While there are rate limits: counts it once more, if it stands for several. Raises RateLimited.
+    admit_again: Callable[[], None] | None = None
+    #: While reads are audited: adds a line for one of the many files that it reads, with the bytes that it got.
+    note_read: Callable[["Request", FileName, Version, int], None] | None = None
+    heartbeat: "Heartbeat | None" = None
+    #: Whether its write may take effect, so that it can no longer fall back. Only the fast path needs to know.
+    is_handed_over = False
+    #: whether the connection has to end with the response
+    is_last = False
+    #: the CORS headers of the response, whatever its status
+    page_fields: Mapping[str, str] = {}
+    #: its bucket, if the host has named it
+    host_bucket = ""
 
     #: Only a success of the same method and kind shows that what has failed works again: OBJECTS, the path template
     #: of a native route, or the name of an S3 operation. Empty until the request is routed.
@@ -39,9 +100,32 @@ class ClientRequest(RequestInternals, web.BaseRequest):
     has_failed = False
     is_counted = False
     #: for its `RequestRecord`
-    dialect = NATIVE
+    dialect: Dialect
+    subject: Subject
+    details: Any = None
     part_error: tuple[int, DynafsError] | None = None
     delivery: Delivery | None = None
+
+    @property
+    def general(self) -> "ClientRequest":
+        """The request with aiohttp's streams. Raises GeneralPathNeeded on the fast path, which has none."""
+        if not isinstance(self, ClientRequest):
+            raise GeneralPathNeeded
+        return self
+
+    @property
+    def awaits_response(self) -> bool:
+        """Whether a delayed write has its whole body, and no response has begun. On the fast path that always holds."""
+        return self.is_fast or (self.general.content.is_eof() and not self.general.writer.output_size)
+
+    async def recheck(self) -> None:
+        """See `Permit.recheck`. The fields of an S3 form, which name its key, are read before there is a permit."""
+        if self.permit is not None:
+            await self.permit.recheck()
+
+
+class ClientRequest(RequestInternals, web.BaseRequest, Request):  # type: ignore[misc, override]  # read-only there
+    """A request on the general path, with the rules for Expect and for versions of HTTP."""
 
     def __init__(
         self,
@@ -51,12 +135,10 @@ class ClientRequest(RequestInternals, web.BaseRequest):
         writer: "AbstractStreamWriter",
         task: "Task[None]",
         loop: "AbstractEventLoop",
+        frontend: Frontend,
         request_id: str,
     ) -> None:
-        """Create a request from the arguments of aiohttp's request factory.
-
-        request_id: identifies the request in the X-Request-Id header and in the log.
-        """
+        """Create a request. All but the last two arguments are those of aiohttp's request factory."""
         #: HTTP version of the request line, if a response must not repeat it
         self.foreign_version = ""
         if message.version is not HttpVersion11 and (
@@ -66,15 +148,15 @@ class ClientRequest(RequestInternals, web.BaseRequest):
             if message.version.major != 1:
                 self.foreign_version = f"{message.version.major}.{message.version.minor}"
             message = message._replace(version=HttpVersion11)
-        state: dict[Any, Any] = {}
-        super().__init__(message, payload, protocol, writer, task, loop, state=state)
-        # Mapping.get takes two Python calls, and an exception for each key that is missing.
-        self.get = state.get  # type: ignore[method-assign]
+        super().__init__(message, payload, protocol, writer, task, loop)
+        self.frontend = frontend
+        self.dialect = frontend.dialect
+        self.subject = Subject()
+        self.is_rate_counted = protocol.take_rate_count()
         self.request_id = request_id
         self.client = protocol
         self._is_invited = "Expect" not in message.headers or protocol.take_invitation()
         self._asks_for_upgrade = message.upgrade
-        #: whether `server` has to check the form of the request first
         self.has_odd_form = not self._is_invited or protocol.has_large_headers or bool(self.foreign_version)
 
     @property
@@ -94,9 +176,10 @@ class ClientRequest(RequestInternals, web.BaseRequest):
         is_plain = not self.foreign_version and not self._asks_for_upgrade and self.method != "CONNECT"
         return super().keep_alive and is_settled and is_plain
 
-    def completed(self, fields: Mapping[str, str]) -> dict[str, str]:
-        """Return the header fields of a response with those that every response of this API has."""
-        return completed(fields, self.request_id)
+    @property
+    def received_bytes(self) -> int:  # type: ignore[override]
+        """How much of the body has arrived."""
+        return self.content.total_bytes
 
     @property
     def fits_fast_path(self) -> bool:
@@ -115,5 +198,5 @@ class ClientRequest(RequestInternals, web.BaseRequest):
     def complete_headers(self, response: web.StreamResponse) -> None:
         """Add the headers that every response has."""
         response.headers.pop("Server", None)  # aiohttp's own
-        for name, value in self.completed(response.headers).items():
+        for name, value in self.frontend.completed(self, response.headers).items():
             response.headers.setdefault(name, value)

@@ -3,10 +3,9 @@
 import re
 
 import msgspec
-from aiohttp import web
 
 from dynafs.errors import RequestInvalid
-from dynafs.http.access.callers import CALLER
+from dynafs.http.request import Request
 from dynafs.objects.contents.outcomes import RequestKey
 
 FIELD = "Idempotency-Key"
@@ -15,7 +14,7 @@ KEY_LENGTH_MAX = 255
 _VALUE = re.compile(rf'(?P<quote>"?)(?P<key>[!#-\[\]-~]{{1,{KEY_LENGTH_MAX}}})(?P=quote)')
 
 
-def request_key(request: web.BaseRequest, wanted: msgspec.Struct | None = None, part: str = "") -> RequestKey | None:
+def request_key(request: Request, wanted: msgspec.Struct | None = None, part: str = "") -> RequestKey | None:
     """Return the idempotency key of a request, or None if it has none.
 
     wanted: the request's JSON body, if the version that it writes does not show what was requested.
@@ -25,8 +24,9 @@ def request_key(request: web.BaseRequest, wanted: msgspec.Struct | None = None, 
     text = request.headers.get(FIELD)
     if text is None:
         return None
-    parts = () if wanted is None else (request.path, msgspec.json.encode(wanted))
-    return RequestKey.of(request[CALLER].writer, check_key(text) + part, *parts)
+    assert request.caller is not None
+    parts = () if wanted is None else (request.general.path, msgspec.json.encode(wanted))
+    return RequestKey.of(request.caller.writer, check_key(text) + part, *parts)
 
 
 def check_key(text: str) -> str:

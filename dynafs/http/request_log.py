@@ -13,7 +13,7 @@ from dynafs.http.access.audit import READ_METHODS, AuditLog
 from dynafs.http.access.proxies import Peer, client_address
 from dynafs.http.dialect import Dialect
 from dynafs.http.failures import count_failed_request
-from dynafs.http.recording.record import CLIENT_LEFT, RequestRecord, Subject, is_refusal
+from dynafs.http.recording.record import RequestRecord, Subject, is_refusal
 from dynafs.http.recording.redaction import LOGGED_SIZE_MAX, redacted
 from dynafs.http.recording.traces import traced
 from dynafs.http.request import OBJECTS
@@ -64,11 +64,6 @@ class RequestLog:
             if self._logs_responses:
                 _log_response(request)
         record.error = None  # its traceback may refer to the record
-
-    def add_abandoned(self, record: RequestRecord) -> None:
-        """Record a request whose connection has ended before there was a response."""
-        record.cut = CLIENT_LEFT
-        self.add(record)
 
     def add_rejection(self, dialect: Dialect, peer: Peer, status: int, error: DynafsError, request_id: str = "") -> str:
         """Trace a response to something that was not parsed, and return its id. `ConnectionEvents` logs it."""

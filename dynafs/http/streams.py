@@ -55,13 +55,12 @@ SERVER_SENT = StreamFormat(_ending, b":\n\n")
 
 
 async def stream(
-    request: web.BaseRequest,
+    request: ClientRequest,
     listening: AbstractAsyncContextManager[S],
     news_of: Callable[[S], Awaitable[News]],
     form: StreamFormat,
 ) -> web.StreamResponse:
     """Send news until the client leaves or `news_of` raises DynafsError. Raises what `listening` does."""
-    assert isinstance(request, ClientRequest)
     fields = {"Content-Type": EVENT_STREAM, "Cache-Control": "no-store", "X-Accel-Buffering": "no"}
     response = web.StreamResponse(headers=fields)
     loop = asyncio.get_running_loop()

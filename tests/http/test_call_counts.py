@@ -10,12 +10,12 @@ from tools.bench.calls import count_calls
 #: For 4 KiB, of three nodes together or of one that is alone.
 CALLS = {
     "native-put": 942,
-    "native-get": 263,
+    "native-get": 262,
     "s3-put": 997,
     "s3-get": 316,
     "presigned-put": 986,
     "presigned-get": 317,
-    "presigned-put-alone": 457,
+    "presigned-put-alone": 452,
     "presigned-get-alone": 164,
 }
 #: For other versions of Python and aiohttp. It applies downwards too, so that a gain is kept.

@@ -8,34 +8,24 @@ that they displace no change. For the same reason, lines are paced that anybody 
 
 import asyncio
 import time
-from collections.abc import Callable
 from datetime import UTC, datetime
-from typing import Any
 
 import msgspec
-from aiohttp import web
 
 from dynafs.api.operating.audit import AuditEntry
 from dynafs.config import Settings
 from dynafs.config.sections import SECRET_FIELDS
 from dynafs.core.access.session import SessionKey
-from dynafs.core.files import FileName, Version
 from dynafs.errors import DynafsError, Unauthorized
 from dynafs.http.access.callers import UNKNOWN, client_of
 from dynafs.http.access.proxies import client_address
 from dynafs.http.access.refusals import RefusalCount
-from dynafs.http.recording.record import RequestRecord, Subject, is_refusal
+from dynafs.http.recording.record import RequestRecord, is_refusal
 from dynafs.http.recording.redaction import FIELD_SIZE_MAX, bounded, redacted
-from dynafs.http.request import ClientRequest
+from dynafs.http.request import Request
 from dynafs.local.observe.pace import EventPace
 from dynafs.local.observe.recent_entries import RecentEntries
 from dynafs.objects.auditing.logs import AuditLogs
-
-#: What a request changes besides its path: a JSON body, or the files of a form.
-DETAILS = web.RequestKey[Any]("details", object)
-SUBJECT = web.RequestKey("subject", Subject)
-#: While reads are recorded: adds a line for one of the many files that a request reads, with the bytes that it got.
-NOTE_READ = web.RequestKey[Callable[[web.BaseRequest, FileName, Version, int], None]]("note_read")
 
 READ_METHODS = ("GET", "HEAD", "OPTIONS")
 #: They succeed for anybody, and only concern the client's browser.
@@ -51,13 +41,6 @@ REFUSAL_LINES_MAX = 100
 WRONG_KEYS_MAX = 10
 #: The delay of each further one.
 WRONG_KEY_DELAY_S = 1.0
-
-
-def subject_of(request: web.BaseRequest) -> Subject:
-    """Return the subject of a request, to fill it in."""
-    if (subject := request.get(SUBJECT)) is None:
-        subject = request[SUBJECT] = Subject()
-    return subject
 
 
 class _LinePace:
@@ -130,7 +113,7 @@ class AuditLog:
             entry.range = bounded(record.headers.get("Range", ""), FIELD_SIZE_MAX)
             self._reads.add(entry)
 
-    async def slow_down(self, request: ClientRequest, error: DynafsError) -> None:
+    async def slow_down(self, request: Request, error: DynafsError) -> None:
         """Delay the response to a wrong key when its client has sent many."""
         if not (isinstance(error, Unauthorized) and error.is_wrong):
             return

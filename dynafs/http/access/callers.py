@@ -21,7 +21,6 @@ from typing import Self
 from urllib.parse import unquote
 
 import msgspec
-from aiohttp import web
 
 from dynafs.config import HttpSettings, network_of
 from dynafs.core.access import ANONYMOUS_ID, AccessKey, Credential, Right, SignedUrlClaims, read_credential
@@ -89,10 +88,6 @@ class Caller(msgspec.Struct, frozen=True):
         return key.id
 
 
-#: Set by the server once it has found the caller of a request.
-CALLER = web.RequestKey("caller", Caller)
-#: Set with it: the result of `client_of`.
-CLIENT = web.RequestKey("client", str)
 #: A client without a credential and without rights.
 UNKNOWN = Caller(NO_KEY, "", is_known=False)
 
@@ -108,12 +103,6 @@ def client_of(settings: HttpSettings, caller: Caller, peer: Peer, headers: Heade
     if not caller.is_known and ":" in address:
         address = network_of(address)
     return f"{caller.key.id} {address}"
-
-
-def share_of(request: web.BaseRequest) -> str:
-    """Return the name that `client_of` gave the request's client on admission, or an empty string before that."""
-    client: str = request.get(CLIENT, "")
-    return client
 
 
 def made_by(caller: Caller, bucket: str) -> dict[str, str]:

@@ -13,8 +13,6 @@ limit on the duration of requests would refuse large files on slow lines.
 
 from collections.abc import Awaitable, Callable, Hashable
 
-from aiohttp import web
-
 from dynafs.core.access import AccessKey
 from dynafs.http.access.callers import Caller, Callers
 from dynafs.services import Services
@@ -68,13 +66,3 @@ class Permit:
             for check in list(self._passed.values()):
                 await check(key)
             self._checked_s = found_s
-
-
-#: Set by the servers once they know the caller of a request.
-PERMIT = web.RequestKey("permit", Permit)
-
-
-async def recheck(request: web.BaseRequest) -> None:
-    """See `Permit.recheck`. The fields of an S3 form, which name its key, are read before there is a permit."""
-    if (permit := request.get(PERMIT)) is not None:
-        await permit.recheck()

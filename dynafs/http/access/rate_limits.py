@@ -11,9 +11,6 @@ for any number of clients behind a proxy.
 import math
 import time
 from collections import OrderedDict
-from collections.abc import Callable
-
-from aiohttp import web
 
 from dynafs.config import HttpSettings
 from dynafs.errors import RateLimited
@@ -23,8 +20,6 @@ from dynafs.http.connections.connection_limits import counted_address
 BURST_S = 10.0
 #: Clients with a debt; the one that used nothing for longest is dropped.
 CLIENTS_MAX = 100_000
-#: While there are limits: counts a request once more, if it stands for several. Raises RateLimited.
-ADMIT_AGAIN = web.RequestKey[Callable[[], None]]("admit_again")
 
 
 class Rate:

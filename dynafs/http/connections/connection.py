@@ -349,6 +349,10 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         """Return whether the request that aiohttp begins now has had its 100 Continue already."""
         return False
 
+    def take_rate_count(self) -> bool:
+        """Return whether the rate limits have already counted the request that aiohttp begins now."""
+        return False
+
     @property
     def has_left(self) -> bool:
         """Whether the client has closed the connection, or its side of it."""

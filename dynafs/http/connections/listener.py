@@ -22,7 +22,7 @@ from dynafs.http.connections.rejections import Rejections
 from dynafs.http.connections.shared_port import SharedPort
 from dynafs.http.connections.tls.handshake import Handshakes
 from dynafs.http.dialect import Dialect
-from dynafs.http.request import ClientRequest
+from dynafs.http.request import ClientRequest, Frontend
 from dynafs.http.request_log import RequestLog
 from dynafs.local.observe.events import get_logger
 from dynafs.local.observe.supervision import supervised
@@ -216,10 +216,11 @@ def connecting(
     )
 
 
-def request_factory(kind: Callable[..., ClientRequest], requests: RequestLog) -> RequestFactory:
-    """Return aiohttp's request factory for requests of a kind."""
+def request_factory(frontend: Frontend, requests: RequestLog) -> RequestFactory:
+    """Return aiohttp's request factory for the requests of an API."""
 
     def make(message: Any, payload: Any, protocol: Any, writer: Any, task: "asyncio.Task[None]") -> ClientRequest:
-        return kind(message, payload, protocol, writer, task, asyncio.get_running_loop(), requests.next_id())
+        loop = asyncio.get_running_loop()
+        return ClientRequest(message, payload, protocol, writer, task, loop, frontend, requests.next_id())
 
     return make

@@ -12,8 +12,6 @@ from dynafs.config import HttpSettings
 from dynafs.core.files import FileName
 from dynafs.errors import DynafsError
 from dynafs.errors.tracebacks import drop_tracebacks
-from dynafs.http.access.callers import share_of
-from dynafs.http.access.permit import recheck
 from dynafs.http.access.proxies import client_address
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outlet import Data, Sent, offer, room_bytes
@@ -23,7 +21,7 @@ from dynafs.http.errors import status_of
 from dynafs.http.failures import note_failure
 from dynafs.http.fields import Headers
 from dynafs.http.recording.record import CLIENT_LEFT, Delivery
-from dynafs.http.request import ClientRequest
+from dynafs.http.request import ClientRequest, Request
 from dynafs.local.observe.events import get_logger
 from dynafs.local.threads.sockets import lender_of, reset, unacknowledged_bytes
 from dynafs.system import CYCLE_BACKSTOP
@@ -72,13 +70,12 @@ class Outflow(Pace):
         self._timer: asyncio.TimerHandle | None = None
 
     @classmethod
-    def of(cls, request: web.BaseRequest, settings: HttpSettings, name: FileName | None = None) -> Self:
+    def of(cls, request: Request, settings: HttpSettings, name: FileName | None = None) -> Self:
         """Return the client of a request."""
-        assert isinstance(request, ClientRequest)
-        return cls(request.client, share_of(request), settings, request.headers, name)
+        return cls(request.client, request.share, settings, request.headers, name)
 
     async def send(
-        self, request: web.BaseRequest, response: web.StreamResponse, pieces: AsyncIterator[Data]
+        self, request: ClientRequest, response: web.StreamResponse, pieces: AsyncIterator[Data]
     ) -> web.StreamResponse:
         """Send a body; return the response even when the connection ended before it was complete.
 
@@ -95,16 +92,15 @@ class Outflow(Pace):
 
         return await self.respond(request, response, write_body)
 
-    async def take_turn(self, request: web.BaseRequest, size_bytes: int) -> None:
+    async def take_turn(self, request: ClientRequest, size_bytes: int) -> None:
         """Wait until the next piece may be sent. Raises like `recheck`."""
         await self._connection.ticket.next_turn(size_bytes)
-        await recheck(request)
+        await request.recheck()
 
     async def respond(
-        self, request: web.BaseRequest, response: web.StreamResponse, write_body: Callable[[], Awaitable[None]]
+        self, request: ClientRequest, response: web.StreamResponse, write_body: Callable[[], Awaitable[None]]
     ) -> web.StreamResponse:
         """Like `send`, with a function that writes the body."""
-        assert isinstance(request, ClientRequest)
         has_ended = request.method == "HEAD"
         self._start_watching()
         try:
@@ -237,7 +233,7 @@ class Outflow(Pace):
             self._stop_watching()
         return not (self.is_cut or self._has_lost_data)
 
-    async def _write(self, request: web.BaseRequest, data: Data) -> None:
+    async def _write(self, request: ClientRequest, data: Data) -> None:
         """Write bytes without waiting for the client. Raises ConnectionError when it is gone."""
         assert isinstance(request.writer, StreamWriter)
         self._open_transport()

@@ -11,7 +11,7 @@ response, so that aiohttp can still be given the whole request.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from typing import Any
 
 from aiohttp import web
@@ -21,17 +21,18 @@ from dynafs.aiohttp_internals import Parsed
 from dynafs.cluster.admission.tickets import Metered
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outlet import Data
-from dynafs.http.fast_path.whole_files import ChunkResponse, WholeResponse
-from dynafs.http.request import CONTINUE
-from dynafs.local.observe import metrics
+from dynafs.http.exchange import Answer, Exchange
+from dynafs.http.fast_path.header_section import FastHead
+from dynafs.http.fast_path.request import FastRequest
+from dynafs.http.request import CONTINUE, Frontend
 
 #: Each declined request, such as for a large object, wastes a read. So after several in a row, a growing number of
 #: requests with that method skip the fast path, up to this many. A single one says little: a proxy mixes its clients.
 SKIP_COUNT_MAX = 16
 _HEAD_END = b"\r\n\r\n"
 
-#: The handler of one fast-path request. It returns the response, or None to fall back to the general path.
-Respond = Callable[["DirectConnection"], Awaitable[WholeResponse | None]]
+#: A request that suits the fast path, and its handler.
+Taken = tuple[FastHead, Answer[FastRequest]]
 
 
 class DirectConnection(ClientConnection):
@@ -41,11 +42,14 @@ class DirectConnection(ClientConnection):
         "_arrival",
         "_body_size_bytes",
         "_direct",
+        "_exchange",
+        "_frontend",
         "_has_invited",
         "_idle_since_s",
         "_idle_timer",
         "_is_between_requests",
         "_is_closing",
+        "_is_rate_counted",
         "_is_reading_paused",
         "_last_bytes",
         "_next_skip_count",
@@ -56,13 +60,22 @@ class DirectConnection(ClientConnection):
         "_wanted_bytes",
     )
 
-    def __init__(self, server: web.Server, take: Callable[[bytes], Respond | None], **options: Any) -> None:
+    def __init__(
+        self,
+        server: web.Server,
+        exchange: Exchange,
+        frontend: Frontend,
+        take: Callable[[bytes], Taken | None],
+        **options: Any,
+    ) -> None:
         """Set up an accepted connection.
 
-        take: given received bytes, returns a handler if they begin a fast-path request, and None otherwise.
+        take: given received bytes, returns the fast-path request that they begin, or None.
         options: passed on to `ClientConnection`.
         """
         super().__init__(server, **options)
+        self._exchange = exchange
+        self._frontend = frontend
         self._take = take
         #: The task that serves the current fast-path request, if there is one.
         self._direct: asyncio.Task[None] | None = None
@@ -76,6 +89,8 @@ class DirectConnection(ClientConnection):
         self._body_size_bytes = 0
         #: Whether the fast path has sent 100 Continue for the current request.
         self._has_invited = False
+        #: Whether the rate limits have counted the request that has just fallen back.
+        self._is_rate_counted = False
         self._is_between_requests = True
         #: The last bytes given to aiohttp. The empty line after the headers can be split between two reads.
         self._last_bytes = b""
@@ -102,20 +117,21 @@ class DirectConnection(ClientConnection):
                 self.transport.pause_reading()
             return
         if self._is_between_requests and not (self._is_busy or self._is_cut or self._is_closing or self.is_ending):
-            respond = self._take(data)
+            taken = self._take(data)
             # A node that was frozen has to catch up first, and only the general path makes requests wait for that.
-            if respond is not None and self.loop.time() < self.waking.ready_until_s:
+            if taken is not None and self.loop.time() < self.waking.ready_until_s:
                 if not self._skip_count or not data.startswith(self._skipped_method):
-                    self._stop_header_timer()
+                    if self._header_timer is not None:
+                        self._stop_header_timer()
                     self._become_busy()
-                    self._direct = self.loop.create_task(Metered(self.ticket, self._respond(respond, data)))
+                    self._direct = self.loop.create_task(Metered(self.ticket, self._respond(*taken, data)))
                     return
                 self._skip_count -= 1
         self._parse(data)
 
     def invite_body(self) -> None:
         """Send 100 Continue for the current fast-path request."""
-        self._has_invited = self._write(CONTINUE)
+        self._has_invited = self.write(CONTINUE)
 
     def take_invitation(self) -> bool:
         """Return whether the fast path sent 100 Continue before the request fell back, and reset that flag.
@@ -125,6 +141,12 @@ class DirectConnection(ClientConnection):
         has_invited = self._has_invited
         self._has_invited = False
         return has_invited
+
+    def take_rate_count(self) -> bool:
+        """Return whether the rate limits counted the request before it fell back, and reset that flag."""
+        is_counted = self._is_rate_counted
+        self._is_rate_counted = False
+        return is_counted
 
     async def following(self, size_bytes: int) -> bytes:
         """Wait until at least `size_bytes` have followed the data that began the current fast-path request.
@@ -171,19 +193,20 @@ class DirectConnection(ClientConnection):
         self._is_between_requests = not data
         return super().parse_after_body(data)
 
-    async def _respond(self, respond: Respond, data: bytes) -> None:
-        """Run a fast-path handler, send its response or fall back to aiohttp, and go on to the next request.
+    async def _respond(self, head: FastHead, answer: Answer[FastRequest], data: bytes) -> None:
+        """Pass a request through the pipeline, send its response or fall back to aiohttp, and go on to the next one.
 
         data: the bytes that began the request, which aiohttp needs if the handler declines.
         """
         # aiohttp does not see this request, so its keep-alive timer would eventually close the connection as idle.
         self.keep_alive(val=True)
-        response = await respond(self)
-        if self.dates.sender is not None:
-            self.dates.end_write()
-        if response is not None:
-            metrics.http.fast_path_count += 1
-            is_sent = await self._send(response)
+        request = FastRequest(head, self, self._frontend, self._exchange.requests.next_id())
+        response = await self._exchange.run(request, answer)
+        if request.delivery is not None:  # the handler has sent the response
+            if request.delivery.cut:
+                return
+        elif response is not None:
+            is_sent = self.write(request.output) and (not self.writing_paused or await self._drain())
             if not is_sent:
                 return
         self._direct = None
@@ -191,6 +214,7 @@ class DirectConnection(ClientConnection):
         self._body_size_bytes = self._wanted_bytes = 0
         if response is None:
             self._become_idle(has_more=True)
+            self._is_rate_counted = request.is_rate_counted
             self._fall_back(data)
             return
         self._has_invited = False
@@ -214,40 +238,15 @@ class DirectConnection(ClientConnection):
         if self._is_half_closed:
             self.eof_received()
 
-    async def _send(self, response: WholeResponse) -> bool:
-        """Send a response, waiting for a slow client if necessary; return whether the client is still connected.
-
-        For a body loaded from chunks, this also releases its memory and logs the request with the bytes really sent.
-        """
-        if isinstance(response, ChunkResponse):
-            chunk = response.chunk
-            record = response.record
-            is_sent = False
-            try:
-                with chunk.reservation:
-                    if chunk.fits:  # one write will leave little in the transport's buffer
-                        is_connected = self._write(response.data, *chunk.parts)
-                        if is_connected and self.writing_paused:
-                            is_sent = await chunk.client.finish(record.sent_bytes, chunk.client.flush)
-                        else:
-                            is_sent = is_connected
-                    elif self._write(response.data):
-                        is_sent = await chunk.feed(self.ticket.next_turn)
-            finally:
-                if not is_sent:
-                    record.sent_bytes, record.cut = chunk.client.shortfall()
-                response.requests.add(record)
-            return is_sent
-        if not self._write(response.data):
+    async def _drain(self) -> bool:
+        """Wait for a slow client; return whether it is still connected."""
+        try:
+            await StreamWriter(self, self.loop).drain()
+        except ConnectionError:
             return False
-        if self.writing_paused:
-            try:
-                await StreamWriter(self, self.loop).drain()
-            except ConnectionError:
-                return False
         return True
 
-    def _write(self, *parts: Data) -> bool:
+    def write(self, *parts: Data) -> bool:
         """Write to the transport without waiting; return False if the connection is closed or closing."""
         if self.transport is None or self.transport.is_closing():
             return False

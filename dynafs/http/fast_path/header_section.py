@@ -16,7 +16,7 @@ import msgspec
 from multidict import CIMultiDict, CIMultiDictProxy
 
 from dynafs.config import HttpSettings
-from dynafs.http.fields import PRECONDITION_FIELDS
+from dynafs.http.fields import CONDITION_FIELDS
 
 #: Of a head that is taken here, unless the limits of the settings are lower.
 HEAD_SIZE_BYTES_MAX = 4096
@@ -44,18 +44,35 @@ def head_size_bytes_max(settings: HttpSettings) -> int:
     return min(HEAD_SIZE_BYTES_MAX, settings.header_size_bytes_max, settings.headers_total_size_bytes_max)
 
 
+class FastHead(msgspec.Struct, frozen=True):
+    """What the fast parser has read of a request.
+
+    path: the request target, still percent-encoded. Only the targets of S3 requests include a query.
+    has_conditions: whether it has a precondition or a range.
+    body: the part of the body that arrived with the headers.
+    missing_bytes: the size of the rest, or None if the body uses chunked transfer coding.
+    """
+
+    method: str
+    path: str
+    headers: CIMultiDictProxy[str]
+    has_conditions: bool
+    body: bytes = b""
+    missing_bytes: int | None = 0
+
+
 class Section(msgspec.Struct, frozen=True):
     """The headers of a fast-path request."""
 
     headers: CIMultiDictProxy[str]
-    has_preconditions: bool
+    has_conditions: bool
 
 
 class _Names(msgspec.Struct, frozen=True):
     """What the names of a section say."""
 
     fit_fast_path: bool
-    has_preconditions: bool
+    has_conditions: bool
 
 
 class SectionParser:
@@ -81,11 +98,11 @@ class SectionParser:
         headers: CIMultiDictProxy[str] = CIMultiDictProxy(CIMultiDict(pairs))
         if not names.fit_fast_path or ("Connection" in headers and headers["Connection"].lower() != "keep-alive"):
             return None
-        return Section(headers, names.has_preconditions)
+        return Section(headers, names.has_conditions)
 
     def _sort(self, sent: tuple[str, ...]) -> _Names:
         names = [name.lower() for name in sent]
         single = [name for name in names if name not in _REPEATABLE]
         is_left = any(name in self._left or name.startswith(self._left_prefixes) for name in names)
         is_well_formed = "host" in names and len(names) <= FIELDS_MAX and len(set(single)) == len(single)
-        return _Names(is_well_formed and not is_left, not PRECONDITION_FIELDS.isdisjoint(names))
+        return _Names(is_well_formed and not is_left, not CONDITION_FIELDS.isdisjoint(names))

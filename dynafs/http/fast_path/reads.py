@@ -11,14 +11,16 @@ and in two.
 """
 
 import re
-
-import msgspec
-from multidict import CIMultiDictProxy
+from functools import partial
 
 from dynafs.api.headers import SESSION
-from dynafs.http.fast_path.header_section import FRAMING_FIELDS, KEPT_SIZE_BYTES_MAX, SectionParser
+from dynafs.http.fast_path.header_section import (
+    FRAMING_FIELDS,
+    KEPT_SIZE_BYTES_MAX,
+    FastHead,
+    SectionParser,
+)
 from dynafs.http.fields import CHECKED_FIELDS
-from dynafs.http.request import OBJECTS
 
 #: The target and the rest of a request line for a file.
 FILE_LINE = rb"(/v1/files/[A-Za-z0-9._-]+/[A-Za-z0-9._~!$&'()*+,;=:@%/-]+) HTTP/1\.1\r\n"
@@ -31,42 +33,21 @@ _NATIVE = SectionParser({*_LEFT, *CHECKED_FIELDS, SESSION})
 _S3 = SectionParser(_LEFT)
 
 
-class FastPathRead(msgspec.Struct, frozen=True):
-    """A GET or HEAD on the fast path.
-
-    path: the request target, still percent-encoded. Only the targets of S3 requests include a query.
-    """
-
-    method: str
-    path: str
-    headers: CIMultiDictProxy[str]
-    has_preconditions: bool
-    #: see `ClientRequest`
-    kind: str = OBJECTS
-    #: gets the CORS headers of the response, whatever its status
-    page_fields: dict[str, str] = {}
-
-
-def parse_native_read(data: bytes, size_bytes_max: int) -> FastPathRead | None:
+def _parse(request_line: re.Pattern[bytes], parser: SectionParser, data: bytes, size_bytes_max: int) -> FastHead | None:
     """Return the fast-path read that these bytes are, None when they are, or may be, anything else."""
-    line = _LINE.match(data) if len(data) <= size_bytes_max else None
-    if line is None:
-        return None
-    lines = data[line.end() :]
-    section = _NATIVE.parse_repeated(lines) if len(lines) <= KEPT_SIZE_BYTES_MAX else _NATIVE.parse(lines)
-    if section is None or section.headers.get("Content-Length", "0") != "0":
-        return None
-    return FastPathRead(line[1].decode(), line[2].decode(), section.headers, section.has_preconditions)
-
-
-def parse_s3_read(data: bytes, size_bytes_max: int) -> FastPathRead | None:
-    """Return the fast-path read of an S3 client, like `parse_native_read`."""
-    line = _S3_LINE.match(data) if len(data) <= size_bytes_max else None
+    line = request_line.match(data) if len(data) <= size_bytes_max else None
     if line is None:
         return None
     lines = data[line.end() :]
     is_repeated = len(lines) <= KEPT_SIZE_BYTES_MAX and b"Signature=" not in lines
-    section = _S3.parse_repeated(lines) if is_repeated else _S3.parse(lines)
+    section = parser.parse_repeated(lines) if is_repeated else parser.parse(lines)
     if section is None or section.headers.get("Content-Length", "0") != "0":
         return None
-    return FastPathRead(line[1].decode(), line[2].decode(), section.headers, section.has_preconditions)
+    # Video players ask for open-ended ranges, of objects that would be declined only after a quorum read.
+    if section.has_conditions and section.headers.get("Range", "").endswith("-"):
+        return None
+    return FastHead(line[1].decode(), line[2].decode(), section.headers, section.has_conditions)
+
+
+parse_native_read = partial(_parse, _LINE, _NATIVE)
+parse_s3_read = partial(_parse, _S3_LINE, _S3)

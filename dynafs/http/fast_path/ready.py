@@ -27,6 +27,9 @@ class ReadyResponse(web.StreamResponse):
     and body, which refuses control characters.
     """
 
+    #: It replaces aiohttp's property, which costs a call. So `set_status` has no effect.
+    status = 200
+
     def __init__(self, status: int, fields: Mapping[str, str], body: bytes = b"") -> None:
         """Create a response whose whole body is in memory.
 
@@ -34,16 +37,12 @@ class ReadyResponse(web.StreamResponse):
             Content-Length only if it differs from the body's length.
         """
         super().__init__(status=status)
+        self.status = status
         self.fields = fields
-        self._whole = body
+        self.body = body
         self.size_bytes = len(body)
         self._general: web.Response | None = None
         self._is_sent = False
-
-    @property
-    def body(self) -> bytes:
-        """The whole body."""
-        return self._whole
 
     @property
     def prepared(self) -> bool:
@@ -69,8 +68,8 @@ class ReadyResponse(web.StreamResponse):
         if self._is_sent:
             return None
         if self._general is None and isinstance(request, ClientRequest) and request.fits_fast_path:
-            fields = request.completed(self.fields)
-            data = rendered(self.status, fields, self._whole, is_head=request.method == "HEAD")
+            fields = request.frontend.completed(request, self.fields)
+            data = rendered(self.status, fields, self.body, is_head=request.method == "HEAD")
             if data is not None:
                 self._is_sent = True
                 await _send(request, data)
@@ -84,7 +83,7 @@ class ReadyResponse(web.StreamResponse):
 
     def _as_general(self) -> web.Response:
         if self._general is None:
-            self._general = web.Response(status=self.status, headers=self.fields, body=self._whole)
+            self._general = web.Response(status=self.status, headers=self.fields, body=self.body)
         return self._general
 
 

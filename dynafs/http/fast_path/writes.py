@@ -6,14 +6,16 @@ its head. Most S3 clients send the body apart from it, some only after 100 Conti
 
 import re
 
-import msgspec
-from multidict import CIMultiDictProxy
-
 from dynafs.api.headers import CONTEXT, ENCRYPTION, METADATA_PREFIX, SESSION
 from dynafs.core.files.version import HEADER_FIELDS
 from dynafs.errors import BodyIncomplete
 from dynafs.http import request_keys
-from dynafs.http.fast_path.header_section import FRAMING_FIELDS, KEPT_SIZE_BYTES_MAX, SectionParser
+from dynafs.http.fast_path.header_section import (
+    FRAMING_FIELDS,
+    KEPT_SIZE_BYTES_MAX,
+    FastHead,
+    SectionParser,
+)
 from dynafs.http.fast_path.reads import FILE_LINE, S3_LINE
 from dynafs.http.fields import CHECKED_WRITE_FIELDS, DIGEST_FIELDS
 
@@ -32,22 +34,7 @@ _CHUNK_LINE = re.compile(rb"(0|[1-9A-Fa-f][0-9A-Fa-f]{0,5})\r\n")
 CHUNKS_MAX = 16
 
 
-class FastPathWrite(msgspec.Struct, frozen=True):
-    """A PUT or DELETE on the fast path.
-
-    path: the request target, still percent-encoded.
-    body: the part of the body that arrived with the headers.
-    missing_bytes: the size of the rest, or None if the body uses chunked transfer coding.
-    """
-
-    path: str
-    headers: CIMultiDictProxy[str]
-    body: bytes
-    missing_bytes: int | None = 0
-    method: str = "PUT"
-
-
-def parse_native_write(data: bytes, head_size_bytes_max: int) -> FastPathWrite | None:
+def parse_native_write(data: bytes, head_size_bytes_max: int) -> FastHead | None:
     """Return the fast-path write that these bytes are, None when they are, or may be, anything else."""
     line = _LINE.match(data, 0, head_size_bytes_max)
     head_end = 0 if line is None else data.find(_END, 0, head_size_bytes_max) + len(_END)
@@ -58,10 +45,10 @@ def parse_native_write(data: bytes, head_size_bytes_max: int) -> FastPathWrite |
     # Compared as text, because other forms of the number may mean something else to other parsers.
     if section is None or section.headers.get("Content-Length") != str(len(data) - head_end):
         return None
-    return FastPathWrite(line[1].decode(), section.headers, data[head_end:])
+    return FastHead("PUT", line[1].decode(), section.headers, section.has_conditions, data[head_end:])
 
 
-def parse_s3_write(data: bytes, head_size_bytes_max: int, body_size_bytes_max: int) -> FastPathWrite | None:
+def parse_s3_write(data: bytes, head_size_bytes_max: int, body_size_bytes_max: int) -> FastHead | None:
     """Parse the start of an S3 write for the fast path.
 
     Return None if the bytes may be anything else, or may extend beyond that one request.
@@ -81,7 +68,7 @@ def parse_s3_write(data: bytes, head_size_bytes_max: int, body_size_bytes_max: i
     is_chunked = "Transfer-Encoding" in headers
     if line[1] == b"DELETE":
         has_body = body or is_chunked or "Expect" in headers or headers.get("Content-Length", "0") != "0"
-        return None if has_body else FastPathWrite(path, headers, b"", method="DELETE")
+        return None if has_body else FastHead("DELETE", path, headers, section.has_conditions)
     if is_chunked and (headers["Transfer-Encoding"] != "chunked" or "Content-Length" in headers):
         return None
     length = headers.get("X-Amz-Decoded-Content-Length" if is_chunked else "Content-Length", "")
@@ -91,7 +78,7 @@ def parse_s3_write(data: bytes, head_size_bytes_max: int, body_size_bytes_max: i
         return None
     if "Expect" in headers and (headers["Expect"].lower() != "100-continue" or not size_bytes):
         return None
-    return FastPathWrite(path, headers, body, None if is_chunked else size_bytes - len(body))
+    return FastHead("PUT", path, headers, section.has_conditions, body, None if is_chunked else size_bytes - len(body))
 
 
 def chunked_body(data: bytes) -> tuple[bytes, int] | None:

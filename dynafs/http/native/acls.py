@@ -6,7 +6,6 @@ from dynafs.api.acls import AclChange, AclModeChange, BucketFileAcls, FileAcl
 from dynafs.core.files import FileName
 from dynafs.core.files.acls import PUBLIC_READ, acl_of, block_of, mode_of, refuser_of
 from dynafs.errors import PublicAccessBlocked, RequestInvalid
-from dynafs.http.access.audit import DETAILS
 from dynafs.http.acls import check_may_set, reading_acl, replace_acl
 from dynafs.http.native.queries import AclQuery
 from dynafs.http.responses import json_response
@@ -36,7 +35,7 @@ class AclRoutes:
         name = call.target
         version_id = call.query.version_id
         acl = call.body.acl
-        call.request[DETAILS] = {"acl": acl, "version_id": version_id}
+        call.request.details = {"acl": acl, "version_id": version_id}
         await check_may_set(call.access, name, version_id, acl)  # before any error shows the settings
         settings = await self._settings.read(name.bucket)
         if mode_of(settings) == "off":

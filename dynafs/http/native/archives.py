@@ -14,7 +14,6 @@ from dynafs.core.files.name import folders_of
 from dynafs.core.files.ranges import ByteRange
 from dynafs.core.wire import features
 from dynafs.errors import CustomerKeyRequired, NotFound, RequestInvalid
-from dynafs.http.access.audit import NOTE_READ
 from dynafs.http.access.conditions import (
     VERSION_ID,
 )
@@ -64,7 +63,7 @@ class ArchiveRoutes:
                 "Content-Type": "application/zip",
                 "Content-Disposition": f"attachment; filename*=UTF-8''{quote(title, safe='')}.zip",
             }
-            return await outflow.send(call.request, web.StreamResponse(headers=fields), _chained(first, pieces))
+            return await outflow.send(call.request.general, web.StreamResponse(headers=fields), _chained(first, pieces))
 
 
 async def _chained(first: Data, others: AsyncIterator[Data]) -> AsyncIterator[Data]:
@@ -155,7 +154,7 @@ class _Source:
                         for piece in archive.take():
                             yield piece
             finally:
-                if self._request.method == "GET" and (note_read := self._request.get(NOTE_READ)):
+                if self._request.method == "GET" and (note_read := self._request.note_read):
                     note_read(self._request, name, version, sent_bytes)
         if count:
             archive.close()

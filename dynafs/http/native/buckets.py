@@ -25,7 +25,6 @@ from dynafs.core.files.quota import COUNTS_UPLOADS, Quota
 from dynafs.core.files.versioning import Versioning, versioning_of
 from dynafs.core.files.website import SETTING as WEBSITE
 from dynafs.errors import NotFound, ReadQuorumLost, RequestInvalid
-from dynafs.http.access.audit import DETAILS
 from dynafs.http.access.callers import made_by
 from dynafs.http.access.conditions import (
     listing_facts,
@@ -95,9 +94,9 @@ class BucketRoutes:
             if quota.size_bytes_max is not None:
                 raise RequestInvalid("size", "give either this or size_bytes_max")
             quota = msgspec.structs.replace(quota, size_bytes_max=parse_size_bytes(call.query.size))
-            call.request[DETAILS] = quota
+            call.request.details = quota
         if (counts_uploads := call.query.count_uploads) is not None:
-            call.request[DETAILS] = {**msgspec.structs.asdict(quota), COUNTS_UPLOADS: counts_uploads}
+            call.request.details = {**msgspec.structs.asdict(quota), COUNTS_UPLOADS: counts_uploads}
         condition = write_condition_of(call.request.headers)
         await self._services.quotas.set(call.target, quota, counts_uploads=counts_uploads, only_if=condition)
         return json_response(await self._describe_one(call.target))

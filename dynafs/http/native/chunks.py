@@ -37,7 +37,7 @@ class ChunkRoutes:
     async def get(self, call: Call[bytes, NoQuery, None]) -> web.StreamResponse:
         """Send a chunk's verified bytes, or one range of them, from a copy or from its fragments."""
         services = self._services
-        request = call.request
+        request = call.request.general
         wanted = call.target
         now_s = time.time()
         if not await services.inspector.may_exist(wanted):

@@ -15,9 +15,7 @@ from dynafs.core.files.history.changes import Purge
 from dynafs.core.wire.session_token import OwnWrite
 from dynafs.errors import DynafsError, RequestInvalid
 from dynafs.http import request_keys
-from dynafs.http.access.audit import DETAILS, subject_of
 from dynafs.http.access.conditions import precondition_facts
-from dynafs.http.access.rate_limits import ADMIT_AGAIN
 from dynafs.http.bucket_errors import with_bucket
 from dynafs.http.deletes import note_failed, note_purged
 from dynafs.http.errors import status_of
@@ -48,8 +46,8 @@ class DeleteRoutes:
         bucket = call.target
         query = call.query
         # The audit log gets the outcomes instead of the body, which has the same names.
-        del request[DETAILS]
-        subject_of(request).paths = [one.path for one in call.body.files]
+        request.details = None
+        request.subject.paths = [one.path for one in call.body.files]
         for field in (request_keys.FIELD, CONTEXT):
             if field in request.headers:
                 raise RequestInvalid(field, "it belongs to one object; send it with a DELETE of that object")
@@ -84,7 +82,7 @@ class _Entry:
         call = self._call
         wanted = self._wanted
         version_id = self.version_id
-        if not self._is_counted and (admit_again := call.request.get(ADMIT_AGAIN)):
+        if not self._is_counted and (admit_again := call.request.admit_again):
             admit_again()
         fields = CIMultiDict[str]({} if wanted.if_match is UNSET else {"If-Match": f'"{wanted.if_match}"'})
         access = call.access.for_one_file().on_version(version_id).given(precondition_facts(fields))
@@ -110,11 +108,11 @@ class _Entry:
         if isinstance(outcome, DynafsError):
             note_failed(request, self.path, outcome.code)
             note_failure(request, status_of(outcome), outcome)
-            outcome = with_bucket(outcome, subject_of(request))
+            outcome = with_bucket(outcome, request.subject)
             error = ErrorDetail(outcome.code, outcome.message, outcome.retryable)
             self.result = DeleteResult(self.path, status_of(outcome), error=error, evidence=outcome.evidence)
             return
-        subject_of(request).deleted.append(f"{self._call.target}/{self.path}")
+        request.subject.deleted.append(f"{self._call.target}/{self.path}")
         if wanted.version_id is not UNSET:
             note_purged(request, self.path, wanted.version_id, bypasses=wanted.bypass_governance)
         self._version = outcome

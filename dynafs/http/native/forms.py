@@ -12,8 +12,6 @@ from dynafs.core.files.name import check_bucket
 from dynafs.core.files.notifications import POST
 from dynafs.core.wire.session_token import OwnWrite
 from dynafs.errors import DynafsError, NameInvalid, RequestInvalid
-from dynafs.http.access.audit import DETAILS, subject_of
-from dynafs.http.access.callers import share_of
 from dynafs.http.access.conditions import (
     metadata_facts,
     precondition_facts,
@@ -91,16 +89,16 @@ class FormRoutes:
         bucket, prefix = call.target
         boundary = boundary_of(request.headers.get("Content-Type", ""))
         _check_request(request.headers)
-        pace = Pace(share_of(request), self._settings)
-        form = Form(boundary, body_of(request, pace), self._files_max)
+        pace = Pace(request.share, self._settings)
+        form = Form(boundary, body_of(request.general, pace), self._files_max)
         stored: list[StoredFile] = []
         token = sent_token(request.headers)
-        request[DETAILS] = stored
+        request.details = stored
         try:
             while (part := await form.next_file()) is not None:
                 name = FileName.parse(bucket, prefix + _path_of(part.filename))
-                subject_of(request).set_file(name)
-                subject_of(request).paths.append(name.path)
+                request.subject.set_file(name)
+                request.subject.paths.append(name.path)
                 access = call.access.for_one_file().given(precondition_facts(part.headers))
                 access = access.given(metadata_facts(metadata_of(part.headers)))
                 await access.require(Action.PUT_FILE, bucket, name.path)

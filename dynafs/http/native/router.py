@@ -8,8 +8,8 @@ from urllib.parse import unquote
 from aiohttp import web
 
 from dynafs.core.access import Action
+from dynafs.core.access.session import SessionKey
 from dynafs.errors import DynafsError, MethodNotAllowed, NotFound
-from dynafs.http.access.audit import DETAILS, SUBJECT, subject_of
 from dynafs.http.access.callers import Caller, without_signature
 from dynafs.http.access.conditions import (
     VERSION_ID,
@@ -17,15 +17,15 @@ from dynafs.http.access.conditions import (
     present,
 )
 from dynafs.http.access.permissions import Access
-from dynafs.http.access.permit import PERMIT
 from dynafs.http.bodies import json_body, small_body
 from dynafs.http.errors import error_response
+from dynafs.http.fast_path.request import FastRequest
 from dynafs.http.fields import check_fields
+from dynafs.http.native.files import FileRoutes
 from dynafs.http.native.operation_names import operation_name
 from dynafs.http.native.permissions import access_of
 from dynafs.http.native.route_table import ALIASES, RESOURCES
-from dynafs.http.recording.record import Subject
-from dynafs.http.request import OBJECTS, ClientRequest
+from dynafs.http.request import OBJECTS, Request
 from dynafs.http.routing.parameters import QueryParser, file_name, limits_of, query_pairs
 from dynafs.http.routing.path_tree import PathTree
 from dynafs.http.routing.route import AnyRoute, Call, JsonBody
@@ -69,43 +69,64 @@ class Router:
         by_path: dict[str, dict[str, _Operation]] = {}
         for resource in RESOURCES:
             owner = resource.make(services)
+            if isinstance(owner, FileRoutes):
+                self._plain = {"GET": owner.get_plain, "HEAD": owner.get_plain, "PUT": owner.put_plain}
             for route in resource.routes:
                 by_path.setdefault(route.path, {})[route.method] = _operation(route, owner, limits)
         self._paths = PathTree({path: _place(path, operations) for path, operations in by_path.items()})
 
-    def locate(self, request: ClientRequest, path: str) -> _Place | None:
+    def locate(self, request: Request, path: str) -> _Place | None:
         """Return the routes of a path, and note what the request asks for: it is recorded even if its key is wrong."""
         place = self._paths.find(ALIASES.get(path, path))
         if place is not None and (operation := place.operations.get(request.method)) is not None:
-            subject = request[SUBJECT] = Subject(operation.name)
+            subject = request.subject
+            subject.operation = operation.name
             if "{bucket}" in operation.route.path:
                 bucket, _, file = path[place.fixed_size :].partition("/")
-                subject.bucket = unquote(bucket)
-                subject.file = unquote(file) if "{path}" in operation.route.path else ""
+                subject.bucket = unquote(bucket) if "%" in bucket else bucket
+                if "{path}" in operation.route.path:
+                    subject.file = unquote(file) if "%" in file else file
         return place
 
-    async def route(
-        self, request: ClientRequest, place: _Place | None, caller: Caller, path: str, query: str
-    ) -> web.StreamResponse:
+    def route(
+        self, request: Request, place: _Place | None, caller: Caller, path: str, query: str
+    ) -> Awaitable[web.StreamResponse]:
         """Authorize a request, call the handler of its route, and return the response.
 
         place: the result of `locate`.
         path, query: as the client sent them, still percent-encoded.
         Raises DynafsError.
         """
+        # A fast-path request names one object and has no options. If a grant settles it, it needs no `Access`.
+        is_limited = isinstance(caller.key, SessionKey) and caller.key.limit
+        if (
+            isinstance(request, FastRequest)
+            and place
+            and not is_limited
+            and (caller.is_known or request.method != "PUT")
+        ):
+            action = place.operations[request.method].route.action
+            if self._services.authorizer.is_granted(caller.key, action, request.subject.bucket, request.subject.file):
+                request.kind = OBJECTS
+                return self._plain[request.method](request, caller, file_name(path[place.fixed_size :]))
+        return self._dispatch(request, place, caller, path, query)
+
+    async def _dispatch(
+        self, request: Request, place: _Place | None, caller: Caller, path: str, query: str
+    ) -> web.StreamResponse:
         operation = None if place is None else place.operations.get(request.method)
         access = access_of(
             self._services, caller, request.client, request.headers, query, is_put=request.method == "PUT"
         )
         query = without_signature(query)
-        request[PERMIT] = access.permit
+        request.permit = access.permit
         if place is None or operation is None:
             return await _without_route(access, place, request.method, path)
         route = operation.route
         rest = path[place.fixed_size :]
         request.kind = OBJECTS if route.path == _OBJECT_PATH else route.path
         if route.is_inquiry:
-            subject_of(request).is_inquiry = True
+            request.subject.is_inquiry = True
         action, bucket, file = _asked(route, rest, query)
         if query and file is not None:
             access = access.given(_version_in(query))
@@ -124,28 +145,28 @@ class Router:
             raise
 
     async def _parse(
-        self, request: web.BaseRequest, operation: _Operation, rest: str, query: str
+        self, request: Request, operation: _Operation, rest: str, query: str
     ) -> tuple[object, object, object]:
         """Return the target, the query and the body of a call."""
-        check_fields(request, takes_conditions=operation.takes_conditions)
+        check_fields(request.method, request.version, request.headers, takes_conditions=operation.takes_conditions)
         target = operation.route.target(rest)
         is_download = operation.route.path == _OBJECT_PATH and request.method in ("GET", "HEAD")
         parameters = operation.query.parse(query, skips_unknown=is_download and "Authorization" not in request.headers)
         takes = operation.route.takes
         body = await self._body(request, takes) if isinstance(takes, JsonBody) else None
         if body is not None:
-            request[DETAILS] = body
+            request.details = body
         if request.method == "POST" and any(getattr(one, "dry_run", False) for one in (parameters, body)):
-            subject_of(request).is_inquiry = True
+            request.subject.is_inquiry = True
         return target, parameters, body
 
     def has(self, path: str) -> bool:
         """Return whether any route serves a path."""
         return self._paths.find(path) is not None
 
-    async def _body(self, request: web.BaseRequest, takes: JsonBody[Any]) -> object:
+    async def _body(self, request: Request, takes: JsonBody[Any]) -> object:
         """Return the decoded JSON body. Raises RequestInvalid, NotSupported, BodyIncomplete, BodyTooSlow."""
-        body = await small_body(request, self._settings, takes.size_bytes_max)
+        body = await small_body(request.general, self._settings, takes.size_bytes_max)
         if not body and not takes.is_required:
             body = b"{}"
         return json_body(body, takes.kind, takes.example, takes.blanks)

@@ -5,7 +5,6 @@ from aiohttp import web
 from dynafs.api.tags import FileTags, Tags
 from dynafs.core.files import FileName
 from dynafs.core.files.tags import BUCKET_TAGS_MAX, FILE_TAGS_MAX, SETTING, decoded_tags, encoded_tags, tags_of
-from dynafs.http.access.audit import DETAILS
 from dynafs.http.fields import write_condition_of
 from dynafs.http.native.queries import TagsQuery
 from dynafs.http.responses import json_response, version_id_field
@@ -32,7 +31,7 @@ class TagRoutes:
         version_id = call.query.version_id
         if version_id is not None:
             # The audit log omits queries.
-            call.request[DETAILS] = {"tags": call.body.tags, "version_id": version_id}
+            call.request.details = {"tags": call.body.tags, "version_id": version_id}
         tags = encoded_tags(call.body.tags.items(), FILE_TAGS_MAX)
         version = await replace_tags(call.access, call.target, version_id, tags)
         return web.Response(status=204, headers=version_id_field(version))
@@ -40,7 +39,7 @@ class TagRoutes:
     async def remove(self, call: Call[FileName, TagsQuery, None]) -> web.StreamResponse:
         """Remove the tags of a file."""
         if call.query.version_id is not None:
-            call.request[DETAILS] = call.query
+            call.request.details = call.query
         version = await remove_tags(call.access, call.target, call.query.version_id)
         return web.Response(status=204, headers=version_id_field(version))
 

@@ -15,8 +15,6 @@ from dynafs.core.causality import Stamp
 from dynafs.core.files import FileName, Version
 from dynafs.core.files.content_type import guess_content_type
 from dynafs.errors import NotFound, RequestInvalid
-from dynafs.http.access.audit import subject_of
-from dynafs.http.access.callers import share_of
 from dynafs.http.access.conditions import (
     METADATA,
     NO_CREATION,
@@ -81,7 +79,7 @@ class UploadRoutes:
         """Begin an upload."""
         new = call.body
         name = FileName.parse(new.bucket, new.path)
-        subject_of(call.request).set_file(name)
+        call.request.subject.set_file(name)
         content_type = guess_content_type(name.path) if new.content_type is UNSET else new.content_type
         # Preconditions come with the completion.
         access = call.access.deferring(*PRECONDITIONS).given({**metadata_facts(new.metadata), **NO_CREATION})
@@ -109,9 +107,9 @@ class UploadRoutes:
         if session.result:
             raise RequestInvalid("id", "the upload is complete")
         settings = services.settings.http
-        pace = Pace(share_of(request), settings)
+        pace = Pace(request.share, settings)
         info = BodyInfo(request.content_length, expected=expected_digests(request.headers), client=pace)
-        body = body_of(request, pace)
+        body = body_of(request.general, pace)
         recheck = call.access.permit.recheck
         version = await self._uploads.put_part(wanted, number, session, info, body, recheck)
         return json_response(_part(number, version), 201)
@@ -157,7 +155,7 @@ class UploadRoutes:
         token = sent_token(call.request.headers)
         source = FileName.parse(wanted.from_bucket, wanted.from_path)
         target = FileName.parse(wanted.to_bucket, wanted.to_path)
-        subject = subject_of(call.request)
+        subject = call.request.subject
         subject.set_file(target)
         subject.source = str(source)
         version_id = None if wanted.from_version_id is UNSET else wanted.from_version_id
@@ -200,7 +198,7 @@ class UploadRoutes:
     ) -> UploadSession:
         """Return an upload if the caller may take the action on its file."""
         session = await self._uploads.find(wanted)
-        subject_of(call.request).set_file(session.name)
+        call.request.subject.set_file(session.name)
         access = call.access.deferring(*PRECONDITIONS).given(NO_CREATION) if is_part else call.access
         await access.deferring(METADATA).require(action, session.bucket, session.path)
         return session

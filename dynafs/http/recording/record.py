@@ -65,7 +65,7 @@ class RequestRecord(msgspec.Struct):
 
     target: the request target as it was sent, including any secrets.
     began_s: the monotonic time at which the request began.
-    kind: the kind of request. See `ClientRequest`.
+    kind: the kind of request. See `Request`.
     received_bytes, sent_bytes: how much of the request's and of the response's body was transferred.
     status: the response's status, or 0 if there was no response.
     error: the error that the response reports.

@@ -9,6 +9,7 @@ from aiohttp import web
 from dynafs.core.access import Action
 from dynafs.http.access.callers import Caller
 from dynafs.http.access.permissions import Access
+from dynafs.http.request import Request
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.services import Services
 
@@ -30,7 +31,7 @@ class Call(NamedTuple, Generic[T, Q, B]):
     access: authorizes further actions.
     """
 
-    request: web.BaseRequest
+    request: Request
     caller: Caller
     target: T
     query: Q

@@ -21,7 +21,7 @@ from dynafs.errors import BodyIncomplete, DigestMismatch
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.fields import Headers
-from dynafs.http.request import ClientRequest
+from dynafs.http.request import Request
 from dynafs.http.s3.checksums import SIZES_BYTES, new_checksum
 from dynafs.http.s3.chunked import ChunkedDecoder, ChunkSigner
 from dynafs.http.s3.documents import SIZE_BYTES_MAX
@@ -53,11 +53,6 @@ class Payload(msgspec.Struct, frozen=True):
     kind: str = UNSIGNED
     signer: ChunkSigner | None = None
 
-    @property
-    def is_framed(self) -> bool:
-        """Whether the body is aws-chunked."""
-        return self.kind in FRAMINGS
-
 
 def check_payload_kind(kind: str) -> None:
     """Raise S3Error for a value of X-Amz-Content-Sha256 that is not supported."""
@@ -69,14 +64,15 @@ def check_payload_kind(kind: str) -> None:
         raise S3Error("InvalidArgument", f"X-Amz-Content-Sha256 must be {UNSIGNED}, STREAMING-... or a SHA-256 in hex")
 
 
-class DeclaredBody:
-    """What the head of a request says about its body, and the checks of that."""
+class S3Body:
+    """The body of one request, checked against what its headers declare."""
 
     def __init__(
         self,
-        content_length: int | None,
+        request: Request,
         headers: Headers,
         payload: Payload,
+        pace: Pace,
         metadata: dict[str, str],
         *,
         has_checksum: bool = True,
@@ -90,11 +86,14 @@ class DeclaredBody:
         declared: the lower-case name of the algorithm that the body's checksum must use, if any.
         Raises S3Error if the headers contradict each other.
         """
+        self._request = request
+        self._pace = pace
+        self._is_framed = payload.kind in FRAMINGS
         self._headers = headers
         self._payload = payload
-        self.size_bytes = _size_bytes(content_length, headers, payload)
+        self.size_bytes = _decoded_size_bytes(headers) if self._is_framed else request.content_length
         self._given = _given_checksum(headers) if has_checksum else None
-        trailer = headers.get("X-Amz-Trailer", "").strip().lower() if payload.is_framed else ""
+        trailer = headers.get("X-Amz-Trailer", "").strip().lower() if self._is_framed else ""
         if trailer and not trailer.startswith(_PREFIX):
             raise S3Error("InvalidRequest", "X-Amz-Trailer must name a checksum, such as x-amz-checksum-crc32")
         self._late = trailer.removeprefix(_PREFIX)
@@ -117,14 +116,14 @@ class DeclaredBody:
         kind = self._payload.kind
         if (text := self._headers.get("Content-MD5")) is not None:
             found.append(ExpectedDigest("Content-MD5", "md5", _decoded(text, 16, "InvalidDigest")))
-        if not self._payload.is_framed and kind != UNSIGNED:
+        if not self._is_framed and kind != UNSIGNED:
             found.append(ExpectedDigest("X-Amz-Content-Sha256", "sha-256", bytes.fromhex(kind)))
         return tuple(found)
 
     def contents_of(self, data: bytes) -> bytes:
-        """Return the contents of a body that has arrived whole. Raises like `S3Body.pieces`."""
+        """Return the contents of a body that has arrived whole. Raises like `pieces`."""
         trailers: dict[str, str] = {}
-        if self._payload.is_framed:
+        if self._is_framed:
             decoder = ChunkedDecoder(self._payload.signer)
             data = b"".join(self._unframe(decoder, data))
             trailers = self._trailers(decoder, len(data))
@@ -172,33 +171,11 @@ class DeclaredBody:
             given = _decoded(text, len(self._checksum.digest()), "InvalidRequest")
         _keep(self._metadata, self._algorithm, self._checksum.digest(), given)
 
-
-class S3Body(DeclaredBody):
-    """The body of one request, as it arrives."""
-
-    def __init__(
-        self,
-        request: ClientRequest,
-        headers: Headers,
-        payload: Payload,
-        pace: Pace,
-        metadata: dict[str, str],
-        *,
-        has_checksum: bool = True,
-        declared: str = "",
-    ) -> None:
-        """Parameters and errors are those of `DeclaredBody`."""
-        super().__init__(
-            request.content_length, headers, payload, metadata, has_checksum=has_checksum, declared=declared
-        )
-        self._request = request
-        self._pace = pace
-
     async def pieces(self) -> AsyncIterator[bytes]:
         """Yield the contents. Raises S3Error for a wrong checksum, and what `http.bodies.body_of` raises."""
-        source = body_of(self._request, self._pace, self.size_bytes)
+        source = body_of(self._request.general, self._pace, self.size_bytes)
         trailers: dict[str, str] = {}
-        if self._payload.is_framed:
+        if self._is_framed:
             decoder = ChunkedDecoder(self._payload.signer)
             size_bytes = 0
             async for data in source:
@@ -274,10 +251,8 @@ def _keep(metadata: dict[str, str], algorithm: str, actual: bytes, given: bytes 
     metadata[CHECKSUM_TYPE_FIELD] = "FULL_OBJECT"
 
 
-def _size_bytes(content_length: int | None, headers: Headers, payload: Payload) -> int | None:
+def _decoded_size_bytes(headers: Headers) -> int:
     text = headers.get("X-Amz-Decoded-Content-Length")
-    if not payload.is_framed:
-        return content_length
     if text is None:
         raise S3Error("MissingContentLength", "aws-chunked needs X-Amz-Decoded-Content-Length")
     if not (text.isascii() and text.isdigit() and len(text) < 16):

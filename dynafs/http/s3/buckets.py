@@ -85,7 +85,7 @@ class BucketOperations:
         settings = made_by(caller, bucket) | given_ownership(call.headers)
         if public:
             check_has_acl(settings, "InvalidBucketAclWithObjectOwnership")
-        if call.request.body_exists:
+        if call.request.general.body_exists:
             settings |= _settings_in(await call.document(services, "CreateBucketConfiguration"))
         await _authorize_settings(
             call,

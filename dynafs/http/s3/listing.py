@@ -19,7 +19,7 @@ from dynafs.core.files.name import PATH_SIZE_BYTES_MAX, common_prefix
 from dynafs.http.access.listing_slot import in_listing_slot
 from dynafs.http.acls import visible_acl
 from dynafs.http.fast_path.ready import ReadyResponse
-from dynafs.http.s3.call import OWNER, S3Head, iso_times, xml_response
+from dynafs.http.s3.call import OWNER, S3Call, iso_times, xml_response
 from dynafs.http.s3.documents import Markup, escaped, rendered
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.etags import listed_etags
@@ -51,7 +51,7 @@ class ListingQuery(NamedTuple):
     encoding: str | None
 
     @classmethod
-    def of(cls, call: S3Head) -> "ListingQuery":
+    def of(cls, call: S3Call) -> "ListingQuery":
         """Return the parameters of a request. Raises S3Error."""
         query = call.parsed.query
         for name in ("prefix", "delimiter", "marker", "start-after", "key-marker"):
@@ -107,7 +107,7 @@ class ListingOperations:
         self._services = services
 
     @in_listing_slot
-    async def list_objects(self, call: S3Head) -> ReadyResponse:
+    async def list_objects(self, call: S3Call) -> ReadyResponse:
         """List files, version 1."""
         query = ListingQuery.of(call)
         marker = call.parsed.query.get("marker", "")
@@ -127,7 +127,7 @@ class ListingOperations:
         )
 
     @in_listing_slot
-    async def list_objects_v2(self, call: S3Head) -> ReadyResponse:
+    async def list_objects_v2(self, call: S3Call) -> ReadyResponse:
         """List files, version 2."""
         fields = call.parsed.query
         query = ListingQuery.of(call)
@@ -150,7 +150,7 @@ class ListingOperations:
             },
         )
 
-    async def _page(self, call: S3Head, query: ListingQuery, after: bytes) -> _Page:
+    async def _page(self, call: S3Call, query: ListingQuery, after: bytes) -> _Page:
         services = self._services
         if not query.keys_max:
             await services.buckets.find(call.bucket)
@@ -161,7 +161,7 @@ class ListingOperations:
             (page.prefixes if page.last in page.prefixes[-1:] else page.files).pop()
         return page
 
-    async def _contents(self, call: S3Head, query: ListingQuery, page: _Page, *, has_owner: bool) -> dict[str, Markup]:
+    async def _contents(self, call: S3Call, query: ListingQuery, page: _Page, *, has_owner: bool) -> dict[str, Markup]:
         """Return an element for every entry."""
         files: list[str] = []
         for start in range(0, len(page.files), RENDERED_MAX):
@@ -172,7 +172,7 @@ class ListingOperations:
         return {"Contents": Markup("".join(files)), "CommonPrefixes": Markup("".join(prefixes))}
 
     async def _rendered(
-        self, call: S3Head, query: ListingQuery, files: list[tuple[str, Version]], *, has_owner: bool
+        self, call: S3Call, query: ListingQuery, files: list[tuple[str, Version]], *, has_owner: bool
     ) -> list[str]:
         """Render files a column at a time, since `document` would take many times as long as everything else."""
         versions = [version for _, version in files]
@@ -188,12 +188,12 @@ class ListingOperations:
         ]
 
 
-def wants_metadata(call: S3Head) -> bool:
+def wants_metadata(call: S3Call) -> bool:
     """Return whether a listing asks for metadata and tags, an extension of MinIO."""
     return call.parsed.query.get("metadata") == "true"
 
 
-async def metadata_of(call: S3Head, key: str, version: Version, noncurrent_id: str | None = None) -> str:
+async def metadata_of(call: S3Call, key: str, version: Version, noncurrent_id: str | None = None) -> str:
     """Render the metadata, the tags and the ACL of a listed version, as far as the caller may read them."""
     if not await call.access.allows(action_on(Action.GET_FILE, noncurrent_id), call.bucket, key, file=version):
         return ""

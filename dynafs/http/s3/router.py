@@ -1,8 +1,8 @@
 """Routes an S3 request to its operation, authorizes it, and calls the handler.
 
-The server calls `route_of`, and `S3Router.dispatch` once it has authenticated the request. The fast path, which serves
-small requests without aiohttp, calls `route_of` and `check_request`. A subresource is a query parameter that selects an
-operation, such as `?acl`. An action is the permission that an operation needs, as in an IAM policy.
+The server calls `route_of`, and `S3Router.dispatch` once it has authenticated the request. A subresource is a query
+parameter that selects an operation, such as `?acl`. An action is the permission that an operation needs, as in an IAM
+policy.
 """
 
 from collections.abc import Awaitable, Callable, Mapping
@@ -19,7 +19,6 @@ from dynafs.core.files import notifications, website
 from dynafs.errors import DynafsError, MethodNotAllowed
 from dynafs.http.access.conditions import METADATA, REQUEST_TAG
 from dynafs.http.access.permissions import Access
-from dynafs.http.heartbeat import HEARTBEAT
 from dynafs.http.s3.buckets import CONFIGURATIONS, BucketOperations
 from dynafs.http.s3.call import S3Call, check_owner
 from dynafs.http.s3.early_response import EARLY_OPERATIONS, early_response
@@ -238,11 +237,13 @@ class S3Route(msgspec.Struct, frozen=True):
     kind: what the path names: "service", "bucket" or "object".
     subresource: empty if the query names none.
     operation: None if the request is not supported.
+    action: the permission that it needs. An unsupported request counts as a generic read or write.
     """
 
     kind: str
     subresource: str
     operation: Operation | None
+    action: Action
 
 
 def route_of(request: S3Request) -> S3Route:
@@ -254,10 +255,15 @@ def route_of(request: S3Request) -> S3Route:
     if kind == "bucket" and subresource in CONFIGURATIONS and (generic := _ON_CONFIGURATIONS.get(request.method)):
         words = [word[0].upper() + word[1:] for word in subresource.split("-")]
         operation = operation or generic._replace(name=generic.name + "".join(words))
-    return S3Route(kind, subresource, operation)
+    if operation is None:
+        is_read = request.method in ("GET", "HEAD")
+        return S3Route(kind, subresource, None, Action.READ_BUCKET if is_read else Action.PUT_FILE)
+    return S3Route(kind, subresource, operation, operation.action)
 
 
-async def check_request(access: Access, route: S3Route, request: S3Request, version_id: str | None = None) -> Operation:
+async def _check_request(
+    access: Access, route: S3Route, request: S3Request, version_id: str | None = None
+) -> Operation:
     """Check that the caller may make a request and that all its options are supported; return the operation to run.
 
     access: the caller's permissions.
@@ -273,7 +279,7 @@ async def check_request(access: Access, route: S3Route, request: S3Request, vers
     if subresource in _FORMERLY_OFF and operation is not None:
         operation = await _compatible_operation(access, operation, request, _FORMERLY_OFF[subresource])
     # Authorization comes first, so that no other error tells an unauthorized caller whether an object or bucket exists.
-    action = action_on(_action_of(request.method, operation), version_id)
+    action = action_on(route.action if operation is None else operation.action, version_id)
     if operation is not None and operation.name in CHECKED_ELSEWHERE:
         # Policy conditions on values that this request's headers do not carry are checked where those are known.
         access = access.deferring(*CHECKED_ELSEWHERE[operation.name])
@@ -355,18 +361,18 @@ class S3Router:
 
         Raises DynafsError. As on Amazon, only a caller who may list an object learns that it is missing.
         """
-        action = _action_of(call.parsed.method, route.operation)
+        action = route.action
         can_name_version = route.kind == "object" and action is not Action.PUT_FILE
         given_id = call.parsed.query.get("versionId") if can_name_version else None
         if given_id is not None:
             version_id = await named_version(self._services, call.bucket, given_id)
             call = replace(call, version_id=version_id, access=call.access.on_version(version_id))
         try:
-            operation = await check_request(call.access, route, call.parsed, call.version_id)
+            operation = await _check_request(call.access, route, call.parsed, call.version_id)
             settings = self._services.settings
             if call.parsed.names.amazon & KEY_HEADERS:
                 call = replace(call, customer_key=customer_key_in(call.headers, call.request, settings.http))
-            heartbeat = call.request.get(HEARTBEAT) if operation.name in EARLY_OPERATIONS else None
+            heartbeat = call.request.heartbeat if operation.name in EARLY_OPERATIONS else None
             if heartbeat is not None:  # a slow operation may begin its response early, lest the client time out
                 heartbeat.choose = partial(early_response, self._services, call)
                 heartbeat.fields = encryption_fields(settings.s3, None, call.customer_key)
@@ -393,13 +399,6 @@ def _subresource_in(request: S3Request, kind: str) -> str:
             if not value and (name in _FOREIGN if is_read else not (name in PARAMETERS or is_ignored(name)))
         ]
     return "&".join(sorted(set(found)))
-
-
-def _action_of(method: str, operation: Operation | None) -> Action:
-    """Return the permission that a request needs. An unsupported one counts as a generic read or write."""
-    if operation is not None:
-        return operation.action
-    return Action.READ_BUCKET if method in ("GET", "HEAD") else Action.PUT_FILE
 
 
 def _refuse(method: str, kind: str, subresource: str) -> NoReturn:

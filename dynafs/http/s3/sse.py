@@ -12,7 +12,7 @@ from dynafs.core.files.envelope import KEY_SIZE_BYTES, Envelope
 from dynafs.errors import NotSupported
 from dynafs.http.access.proxies import is_confidential
 from dynafs.http.fields import Headers
-from dynafs.http.request import ClientRequest
+from dynafs.http.request import Request
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.header_names import CUSTOMER, ENCRYPTION, KeyHeaders
 from dynafs.objects.gateway import SSE_S3, Encryption
@@ -23,7 +23,7 @@ ENCRYPTED = {ENCRYPTION.title(): AES256}
 
 
 def customer_key_in(
-    headers: Headers, request: ClientRequest, settings: HttpSettings, names: KeyHeaders = CUSTOMER
+    headers: Headers, request: Request, settings: HttpSettings, names: KeyHeaders = CUSTOMER
 ) -> bytes | None:
     """Return the key of SSE-C in the headers or form fields of a request, None if it has none. Raises S3Error."""
     missing = [name for name in names if name not in headers]

@@ -10,9 +10,10 @@ from dynafs.core.files import FileName, Version
 from dynafs.core.files.version import HEADER_FIELDS
 from dynafs.errors import DynafsError, Unauthorized
 from dynafs.http.access.permissions import Access
-from dynafs.http.access.permit import PERMIT, Permit
+from dynafs.http.access.permit import Permit
 from dynafs.http.download import Sender, single_range
 from dynafs.http.fields import conditions_of
+from dynafs.http.request import Request
 from dynafs.http.responses import BODY_FIELDS, http_date
 
 
@@ -30,7 +31,7 @@ class SiteFile(NamedTuple):
 class SiteReader(NamedTuple):
     """The reads of one request."""
 
-    request: web.BaseRequest
+    request: Request
     access: Access
     bucket: str
     sender: Sender
@@ -62,11 +63,11 @@ class SiteReader(NamedTuple):
             "Content-Type": version.content_type,
         }
         conditions = conditions_of(request.headers)
-        request[PERMIT] = file.permit
+        request.permit = file.permit
         return await self.sender.respond(request, file.name, version, fields, conditions, single_range)
 
     async def send_as_error(self, file: SiteFile, status: int) -> web.StreamResponse:
         """Send a whole file. Its validators and lifetime are left out: they are not those of the requested URL."""
         fields = {**file.version.fields_in(BODY_FIELDS), "Content-Type": file.version.content_type}
-        self.request[PERMIT] = file.permit
+        self.request.permit = file.permit
         return await self.sender.send(self.request, file.name, file.version, status, fields)

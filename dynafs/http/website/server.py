@@ -12,7 +12,6 @@ from dynafs.api.headers import REQUEST_ID
 from dynafs.core.files.version import REDIRECT_FIELD
 from dynafs.core.files.website import Redirect, Visit, Website, redirect_to, website_of
 from dynafs.errors import DynafsError, MethodNotAllowed, NameInvalid, NotFound, Unauthorized
-from dynafs.http.access.audit import subject_of
 from dynafs.http.access.conditions import client_values
 from dynafs.http.access.origins import origin_form
 from dynafs.http.access.permissions import Access
@@ -23,10 +22,10 @@ from dynafs.http.dialect import Dialect
 from dynafs.http.download import Sender
 from dynafs.http.failures import note_failure
 from dynafs.http.fast_path.ready import ReadyResponse
-from dynafs.http.request import OBJECTS, ClientRequest
+from dynafs.http.request import OBJECTS, ClientRequest, Frontend, Request
 from dynafs.http.routing.parameters import decoded
 from dynafs.http.s3.errors import S3, error_parts, refusal_of
-from dynafs.http.s3.server import PAGE_FIELDS, S3Surroundings
+from dynafs.http.s3.server import S3Surroundings
 from dynafs.http.s3.subresources.cors import VARY_ORIGIN, Pages
 from dynafs.http.website.hosts import SiteHosts
 from dynafs.http.website.reader import SiteReader
@@ -44,15 +43,6 @@ _HINTS = {
 }
 
 
-class _SiteRequest(ClientRequest):
-    """A request whose response has no header fields that restrict pages."""
-
-    dialect = _WEBSITE
-
-    def completed(self, fields: Mapping[str, str]) -> dict[str, str]:
-        return {**VARY_ORIGIN, **fields, "Server": "dynafs", REQUEST_ID: self.request_id, **self.get(PAGE_FIELDS, {})}
-
-
 class WebsiteServer:
     """Listens for the visitors of all sites."""
 
@@ -67,8 +57,8 @@ class WebsiteServer:
         self._sender = Sender(services.gateway, http)
         requests = shared.exchange.requests
         self._listener = Listener(
-            partial(shared.exchange.respond, answer=self._answer, refuse=_built_in_page),
-            request_factory(_SiteRequest, requests),
+            partial(shared.exchange.respond, answer=self._answer),
+            request_factory(Frontend(_WEBSITE, _built_in_page, _completed), requests),
             connecting(
                 ClientConnection,
                 http,
@@ -101,7 +91,7 @@ class WebsiteServer:
     async def _answer(self, request: ClientRequest) -> web.StreamResponse:
         services = self._services
         headers = request.headers
-        subject = subject_of(request)
+        subject = request.subject
         subject.operation = "Website"
         subject.is_inquiry = True
         request.kind = OBJECTS
@@ -122,7 +112,7 @@ class WebsiteServer:
         if request.method == "OPTIONS":
             return await self._cors.preflight(headers, bucket)
         if "Origin" in headers:
-            request[PAGE_FIELDS] = await self._cors.fields_for(headers, request.method, bucket)
+            request.page_fields = await self._cors.fields_for(headers, request.method, bucket)
         path, _, query = target.partition("?")
         visit = Visit(host, path, decoded(path[1:], "path"), query)
         subject.file = site.page(visit.key)
@@ -165,7 +155,12 @@ def _redirected(redirect: Redirect) -> web.StreamResponse:
     return ReadyResponse(redirect.status, {"Location": redirect.location})
 
 
-def _built_in_page(_: ClientRequest, error: DynafsError) -> web.StreamResponse:
+def _completed(request: Request, fields: Mapping[str, str]) -> dict[str, str]:
+    """Add the headers of every response, of which none restricts pages."""
+    return {**VARY_ORIGIN, **fields, "Server": "dynafs", REQUEST_ID: request.request_id, **request.page_fields}
+
+
+def _built_in_page(_: Request, error: DynafsError) -> web.StreamResponse:
     status, code, _message = refusal_of(error)
     of_s3 = error_parts(error)[1]
     fields: dict[str, str] = {one: of_s3[one] for one in ("Allow", "Content-Range", "Retry-After") if one in of_s3}

@@ -2,7 +2,7 @@
 
 Problem: there are ten ways to write a file and five to read one. If each assembles its own steps, they disagree.
 
-Rule: the native API, S3, their fast paths and the simulator describe what the client wants (`requests`) and call one
+Rule: the native API, S3 and the simulator describe what the client wants (`requests`) and call one
 service (`files`, `multipart`, `deletion`). It looks up the bucket, guards against its deletion, and chooses the quorum,
 the chunk size and the versions to replace (`planner`). Handlers parse and render. They pass every name to
 `authorization` first; that is a call of its own so that a router can refuse a request before reading its body. Nothing

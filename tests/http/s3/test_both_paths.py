@@ -1,5 +1,5 @@
-"""The fast path and the general one cannot be told apart. Two nodes get the same bytes; one has a rate limit that is
-never reached, which turns its fast path off."""
+"""The fast path and the general one cannot be told apart. Two nodes get the same bytes; the fast parser of one takes
+none of them."""
 
 import asyncio
 import json
@@ -59,10 +59,12 @@ KINDS = [
 
 
 @pytest.fixture
-async def nodes(tmp_path):
-    both = Node(tmp_path / "fast"), Node(tmp_path / "general", requests_per_s_per_key_max=1_000_000)
-    for node in both:
-        await node.start()
+async def nodes(tmp_path, monkeypatch):
+    both = Node(tmp_path / "fast"), Node(tmp_path / "general")
+    await both[0].start()
+    with monkeypatch.context() as patch:
+        patch.setattr("dynafs.http.fast_path.header_section.HEAD_SIZE_BYTES_MAX", 0)
+        await both[1].start()
     yield both
     for node in both:
         await node.cluster.stop()
@@ -196,5 +198,4 @@ async def test_fast_path_ignores_no_header_that_the_general_one_reads(nodes, mon
             )
             # By the same functions: a signature reads whatever it covers.
             is_read = names[name] <= (await reads(fast, with_it))[0].get(name, set())
-            is_read |= name == "range" and name in Watched.names  # each path has its own code for that
             assert is_read or not await fast.is_fast(with_it), f"the fast path ignores {name} in {method} {target}"

@@ -8,8 +8,8 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
+from dynafs.http.exchange import Exchange
 from dynafs.http.fast_path.reads import parse_s3_read
-from dynafs.http.fast_path.whole_files import WholeFiles
 from tests.support.native.fast_path import responses
 from tests.support.s3.servers import SECRET, S3Client
 
@@ -41,14 +41,14 @@ def presigned(client: S3Client, key: str) -> bytes:
 @pytest.fixture
 def taken(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     """Return a live list: for each read, whether it passed by aiohttp."""
-    found, respond = list[bool](), WholeFiles.respond
+    found, respond = list[bool](), Exchange.run
 
-    async def watched(*arguments):
-        response = await respond(*arguments)
-        found.append(response is not None)
+    async def watched(self, request, answer):
+        response = await respond(self, request, answer)
+        found.append(request.is_fast and response is not None)
         return response
 
-    monkeypatch.setattr(WholeFiles, "respond", watched)
+    monkeypatch.setattr(Exchange, "run", watched)
     return found
 
 
@@ -88,9 +88,10 @@ async def test_whole_files_are_sent_as_in_the_general_way(start_s3, taken: list[
                 ("GET", "chunks", f"1-{MIB}", True),
                 ("GET", "chunks", f"0-{MIB}", False),
                 ("GET", "small", "10-", False),
-                ("GET", "small", "1-2,5-6", False),
-                ("GET", "small", "x", False),
-                ("HEAD", "small", "1-2", False),
+                ("GET", "small", "1-2,5-6", True),
+                ("GET", "small", "10-11", True),
+                ("GET", "small", "x", True),
+                ("HEAD", "small", "1-2", True),
             )
         ),
         (signed("GET", f"{url}/small", "wrong"), False),

@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 from urllib3.util import wait_for_read
 
 from dynafs.errors import BodyIncomplete
+from dynafs.http.exchange import Exchange
 from dynafs.http.fast_path.writes import chunked_body, parse_s3_write
-from dynafs.http.s3.fast_path_writes import S3Writes
 from tests.support.native.fast_path import (
     HOST,
     KIB,
@@ -109,16 +109,16 @@ def test_chunks_that_are_taken_end_where_they_do_for_the_general_parser(data: by
 @pytest.fixture
 def answered(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Return a live list of the keys whose writes passed by aiohttp. A busy machine does not make their bodies late."""
-    found, respond = list[str](), S3Writes.respond
+    found, respond = list[str](), Exchange.run
 
-    async def watched(self, write, request, connection):
-        response = await respond(self, write, request, connection)
-        if response is not None and write.method == "PUT":
-            found.append(request.key)
+    async def watched(self, request, answer):
+        response = await respond(self, request, answer)
+        if response is not None and request.is_fast and request.method == "PUT":
+            found.append(request.subject.file)
         return response
 
-    monkeypatch.setattr(S3Writes, "respond", watched)
-    monkeypatch.setattr("dynafs.http.s3.fast_path_writes.BODY_WAIT_S", 30)
+    monkeypatch.setattr(Exchange, "run", watched)
+    monkeypatch.setattr("dynafs.http.fast_path.request.BODY_WAIT_S", 30)
     return found
 
 
@@ -175,7 +175,7 @@ async def test_both_ways_agree(two_buckets, answered: list[str], monkeypatch: py
     ):
         head, body = head_of(raw), raw.body
         with monkeypatch.context() as patch:
-            patch.setattr(S3Writes, "take", lambda *_: None)
+            patch.setattr("dynafs.http.s3.fast_path.parse_s3_write", lambda *_: None)
             general = await outcome(server, head + body)
         assert general[1]["status"] == status, head
         for pieces in ([head + body], [head, body[:3], body[3:]]) if status != 403 else ([head + body],):
@@ -231,7 +231,7 @@ async def test_late_and_missing_bodies(two_buckets, answered: list[str], monkeyp
     read = head_of(signed("v4", "GET", "/aaa/new"))
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
     for wait_s, is_answered in ((30, True), (30, True), (0, False), (0, False)):
-        monkeypatch.setattr("dynafs.http.s3.fast_path_writes.BODY_WAIT_S", wait_s)
+        monkeypatch.setattr("dynafs.http.fast_path.request.BODY_WAIT_S", wait_s)
         writer.write(invited)
         assert await next_response(reader, "PUT") == (100, b"")
         await asyncio.sleep(0.02)
@@ -243,7 +243,7 @@ async def test_late_and_missing_bodies(two_buckets, answered: list[str], monkeyp
     assert (await next_response(reader, "PUT"))[0] == 404
     writer.close()
 
-    monkeypatch.setattr("dynafs.http.s3.fast_path_writes.BODY_WAIT_S", 0.05)
+    monkeypatch.setattr("dynafs.http.fast_path.request.BODY_WAIT_S", 0.05)
     assert b"HTTP/1.1 404 Not Found" in (lines := await responses(port, head_of(put(EXPECT, target="/none/new"))))
     assert b"HTTP/1.1 100 Continue" not in lines
     assert b"HTTP/1.1 400 Bad Request" in await responses(port, head_of(put(target="/aaa/k")), BODY[:3])

@@ -200,7 +200,7 @@ async def test_open_connections_are_traced_and_counted_by_bucket(start):
 
 async def test_a_key_that_is_revoked_during_a_fast_write_is_counted(start, monkeypatch):
     monkeypatch.setattr("dynafs.http.access.permit.RECHECK_S", 0)
-    monkeypatch.setattr("dynafs.http.s3.fast_path_writes.BODY_WAIT_S", 600)
+    monkeypatch.setattr("dynafs.http.fast_path.request.BODY_WAIT_S", 600)
     node, name = await start(), "dynafs_http_credentials_refused_total"
     refused, fast = metrics.REGISTRY.get_sample_value(name), metrics.http.fast_path_count
     reader, writer = await asyncio.open_connection("127.0.0.1", node.port)

@@ -60,7 +60,7 @@ def test_no_subclass_uses_a_private_name_of_aiohttp():
             theirs = "".join(Path(inspect.getfile(one)).read_text() for one in bases)
             names = set(re.findall(r"(?:self\.|def )(_\w+)", theirs))
             found[kind.__name__] = names & set(PRIVATE.findall(inspect.getsource(kind)))
-    assert {"DirectConnection", "_SiteRequest"} <= found.keys()
+    assert {"DirectConnection", "ClientRequest"} <= found.keys()
     assert {kind: names for kind, names in found.items() if names} == {}
 
 

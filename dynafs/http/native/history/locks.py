@@ -11,7 +11,6 @@ from dynafs.core.files import FileName, Version
 from dynafs.core.files.history.changes import Purge, SetLegalHold, SetRetention
 from dynafs.core.files.history.locks import NO_LOCK, Lock, Retention
 from dynafs.errors import RequestInvalid
-from dynafs.http.access.audit import DETAILS, subject_of
 from dynafs.http.access.conditions import (
     lock_facts,
 )
@@ -65,7 +64,7 @@ class LockRoutes:
         change = Purge(version_id, query.bypass_governance, condition=write_condition_of(request.headers))
         override = QuorumOverride(query.r, query.w, query.consistency)
         removed = await self._services.gateway.change(name, change, override, call.access.actor)
-        subject_of(request).deleted.append(str(name))
+        request.subject.deleted.append(str(name))
         return _changed(removed)
 
     async def _admit(
@@ -73,7 +72,7 @@ class LockRoutes:
     ) -> None:
         """Authorize a change that sets this lock. The audit log omits queries, so tell it the version and bypass."""
         query = {name: value for name, value in msgspec.to_builtins(call.query).items() if value}
-        call.request[DETAILS] = query | (msgspec.to_builtins(call.body) or {})
+        call.request.details = query | (msgspec.to_builtins(call.body) or {})
         for one in (action, Action.BYPASS_GOVERNANCE) if bypasses else (action,):
             await call.access.given(lock_facts(lock)).require(one, call.target.bucket, call.target.path)
 

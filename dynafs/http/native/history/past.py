@@ -16,7 +16,6 @@ from dynafs.api.versions import RestoreAction, RestoreChange, RestoreProgress, R
 from dynafs.core.access import Action
 from dynafs.core.files import FileName
 from dynafs.errors import RequestInvalid
-from dynafs.http.access.audit import DETAILS, subject_of
 from dynafs.http.access.conditions import (
     VERSION_ID,
 )
@@ -119,10 +118,10 @@ class RestoreRoutes:
 
 def _note_deletes(call: Call[str, NoQuery, RestoreRequest], files: list[Restored]) -> None:
     """Tell the audit log which files a restore has deleted, or has tried to."""
-    call.request[DETAILS] = msgspec.to_builtins(call.body)
+    call.request.details = msgspec.to_builtins(call.body)
     for one in files:
         if one.outcome == "deleted":
-            subject_of(call.request).deleted.append(f"{call.target}/{one.path}")
+            call.request.subject.deleted.append(f"{call.target}/{one.path}")
         elif one.error is not None and not one.version_id:
             note_failed(call.request, one.path, one.error.code)
 

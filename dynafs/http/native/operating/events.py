@@ -47,7 +47,7 @@ class EventRoutes:
         with self._changes.watch(query.watch, name) as watcher:
             fields = {"Content-Type": EVENT_STREAM, "Cache-Control": "no-store", "X-Accel-Buffering": "no"}
             response = web.StreamResponse(headers=fields)
-            await response.prepare(call.request)
+            await response.prepare(call.request.general)
             if call.request.method == "HEAD":
                 return response
             try:

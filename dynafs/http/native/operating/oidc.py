@@ -1,7 +1,6 @@
 """OpenID Connect providers, and logging in to the console through one. They are added with `POST /v1/spec`."""
 
 import asyncio
-from typing import cast
 
 from aiohttp import web
 
@@ -9,13 +8,11 @@ from dynafs.api.oidc import LoginChoices, LoginCode, LoginUrl, Providers, Provid
 from dynafs.core.access.provider import check_provider_name, client_secret_in
 from dynafs.core.access.session import DURATION_S_MAX, Terms
 from dynafs.errors import IdentityTokenInvalid, NotFound, ProviderUnavailable, RequestInvalid
-from dynafs.http.access.audit import DETAILS
-from dynafs.http.access.callers import CALLER, Caller, Callers
+from dynafs.http.access.callers import Caller, Callers
 from dynafs.http.oidc.exchange_budget import ExchangeBudget
 from dynafs.http.oidc.identities import KnownProvider, WebIdentities
 from dynafs.http.oidc.login_attempt import LoginAttempt, new_seed, seed_cookie, seeds_in
 from dynafs.http.oidc.provider_client import ProviderClient
-from dynafs.http.request import ClientRequest
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call, PlainCall
@@ -83,7 +80,7 @@ class LoginRoutes:
     async def begin(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Return where the browser has to go."""
         client = (await self._offered(call.target)).client
-        attempt = self._attempt(call.request, call.target, new_seed(self._services.clock))
+        attempt = self._attempt(call.request.general, call.target, new_seed(self._services.clock))
         if not (endpoint := (await client.discover()).authorization_endpoint):
             raise ProviderUnavailable("the provider has no authorization endpoint")
         cookie = seed_cookie(attempt.seed, is_secure=attempt.redirect_uri.startswith("https:"))
@@ -91,23 +88,23 @@ class LoginRoutes:
 
     async def finish(self, call: Call[str, NoQuery, LoginCode]) -> web.StreamResponse:
         """Exchange the code, and begin a session."""
-        request = call.request
+        request = call.request.general
         now_ms = self._services.clock.wall_ms()
-        request[DETAILS] = None  # the code is a secret
+        request.details = None  # the code is a secret
         attempts = [self._attempt(request, call.target, seed) for seed in seeds_in(request.headers.get("Cookie", ""))]
         attempt = next((one for one in attempts if one.has_state(call.body.state)), attempts[0])
         attempt.check(call.body.state, now_ms)
         provider = await self._offered(call.target)
         secret = client_secret_in(self._services.access_keys.secret_of(provider.record) or "")
-        address = cast("ClientRequest", request).client.address
+        address = request.client.address
         with self._budget.exchanging(attempt.state, address):
             token = await provider.client.exchange(call.body.code, attempt.verifier, attempt.redirect_uri, secret)
         if token.claims.get("nonce") != attempt.nonce:
             raise IdentityTokenInvalid("the token belongs to another login")
         # ID tokens often last only minutes, so this is as long as a login with a key.
         known = await self._identities.issue(provider, token, Terms(expires_unix_ms=now_ms + DURATION_S_MAX * 1000))
-        caller = request[CALLER] = Caller(known.key, known.secret)
-        request[DETAILS] = {"name": known.key.name, "parents": known.key.session.granting}
+        caller = request.caller = Caller(known.key, known.secret)
+        request.details = {"name": known.key.name, "parents": known.key.session.granting}
         is_secure = attempt.redirect_uri.startswith("https:")
         fields = self._callers.session_fields(caller, is_secure=is_secure)
         return web.Response(status=204, headers=[*fields.items(), ("Set-Cookie", seed_cookie("", is_secure=is_secure))])

@@ -70,7 +70,7 @@ class OwnerRoutes:
         reports = await self._reports()
         view = self._services.cluster.view
         ring = view.reading_ring
-        is_near = is_loopback(joined(call.request.remote or "unknown", 1))
+        is_near = is_loopback(joined(call.request.general.remote or "unknown", 1))
         nodes = [self._node(member.node, view, reports, is_near=is_near) for member in ring.members]
         return json_response(
             RingOwners(

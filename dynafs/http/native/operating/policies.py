@@ -13,9 +13,9 @@ from dynafs.core.access.policy.parser import stored_policy
 from dynafs.core.access.policy.visitors import opens_files
 from dynafs.core.files.name import check_bucket
 from dynafs.errors import NotFound, PolicyInvalid
-from dynafs.http.access.audit import DETAILS
 from dynafs.http.fields import write_condition_of
 from dynafs.http.native.queries import AccessQuery
+from dynafs.http.request import Request
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
@@ -73,11 +73,11 @@ class PolicyRoutes:
 
     async def validate(self, call: Call[None, NoQuery, PolicyDraft]) -> web.StreamResponse:
         """List the problems of a policy."""
-        call.request[DETAILS] = None  # an editor's drafts would crowd changes out of the audit log
+        call.request.details = None  # an editor's drafts would crowd changes out of the audit log
         bucket = check_bucket(call.body.bucket) if call.body.bucket else None
         return json_response(PolicyProblems(problems_of(call.body.policy, bucket)))
 
-    async def _change_key(self, request: web.BaseRequest, key_id: str, text: str) -> None:
+    async def _change_key(self, request: Request, key_id: str, text: str) -> None:
         only_if = write_condition_of(request.headers)
 
         def changed(key: AccessKey | None) -> AccessKey:

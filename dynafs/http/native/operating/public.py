@@ -6,7 +6,6 @@ from msgspec.structs import replace
 from dynafs.api.public import PublicEntries
 from dynafs.core.access import Action, Right
 from dynafs.errors.names import in_order
-from dynafs.http.access.audit import DETAILS
 from dynafs.http.native.queries import ClosingQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
@@ -35,6 +34,6 @@ class PublicRoutes:
         if not call.caller.key.allows(Right.OPERATE):
             await call.access.require(Action.PUT_BUCKET_ACL, bucket)
         closure = await self._public.close(bucket, dry_run=call.query.dry_run)
-        call.request[DETAILS] = call.query if call.query.dry_run else closure
+        call.request.details = call.query if call.query.dry_run else closure
         down = in_order(node for node in cluster.others if not cluster.is_up(node))
         return json_response(replace(closure, needs_key=self._needs_key, nodes_down=down))

@@ -17,8 +17,7 @@ from dynafs.core.files import FileName
 from dynafs.core.files.history.ids import check_version_id
 from dynafs.core.files.name import check_bucket
 from dynafs.errors import RequestInvalid, Unauthorized
-from dynafs.http.access.audit import DETAILS
-from dynafs.http.access.callers import CALLER, Caller, Callers
+from dynafs.http.access.callers import Caller, Callers
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.session import end_of_session
 from dynafs.http.endpoints import endpoints_for
@@ -53,7 +52,7 @@ class SessionRoutes:
         """Show as which key this request is served."""
         bucket = call.query.bucket
         rights = await _rights_in(call.access, check_bucket(bucket)) if bucket else ()
-        session = msgspec.structs.replace(self._shown(call.caller, call.request), bucket_rights=rights)
+        session = msgspec.structs.replace(self._shown(call.caller, call.request.general), bucket_rights=rights)
         if bucket and (rights or call.access.key.folders_in(bucket)):
             session = msgspec.structs.replace(session, has_bucket=await has_bucket(call.access.services, bucket))
         return json_response(session)
@@ -61,22 +60,24 @@ class SessionRoutes:
     async def log_in(self, call: Call[None, NoQuery, Login]) -> web.StreamResponse:
         """Begin a session with a key."""
         # An id that names no key may be a secret in the wrong field.
-        request = call.request
+        request = call.request.general
         login = call.body
-        del request[DETAILS]
+        request.details = None
         try:
             caller = await self._callers.log_in(Credential(login.id, login.secret))
         except Unauthorized as error:
-            request[DETAILS] = {"id": error.claimed_key}
+            request.details = {"id": error.claimed_key}
             raise
-        request[CALLER] = caller
-        request[DETAILS] = login
+        request.caller = caller
+        request.details = login
         fields = self._callers.session_fields(caller, is_secure=_is_secure(request))
         return json_response(self._shown(caller, request), 201, fields)
 
     async def log_out(self, call: PlainCall) -> web.StreamResponse:
         """End the session of this browser."""
-        return web.Response(status=204, headers={"Set-Cookie": end_of_session(is_secure=_is_secure(call.request))})
+        return web.Response(
+            status=204, headers={"Set-Cookie": end_of_session(is_secure=_is_secure(call.request.general))}
+        )
 
     async def sign(self, call: Call[None, NoQuery, UrlToSign]) -> web.StreamResponse:
         """Sign a URL with the caller's key, for a file that it may get or put."""

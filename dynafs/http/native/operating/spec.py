@@ -6,7 +6,6 @@ from dynafs.admin.provisioning.first_format import in_first_format, in_fourth_fo
 from dynafs.api.headers import SPEC_FORMAT
 from dynafs.api.older_clients import is_older_client
 from dynafs.api.spec import Spec, SpecChange
-from dynafs.http.access.audit import DETAILS
 from dynafs.http.native.queries import SpecQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.route import Call, PlainCall
@@ -31,7 +30,7 @@ class SpecRoutes:
         """Make the cluster match a spec, or only compare them."""
         done: list[SpecChange] = []
         # The audit log gets the changes instead of the body, which has secrets.
-        call.request[DETAILS] = done
+        call.request.details = done
         plan = await self._provisioner.plan(
             call.body, call.caller.key, prune=call.query.prune, context=call.access.context
         )

@@ -4,7 +4,6 @@ from aiohttp import web
 from msgspec import UNSET
 
 from dynafs.api.notifications import NewTarget, TargetList, TargetTest
-from dynafs.http.access.audit import DETAILS
 from dynafs.http.native.queries import TargetRemovalQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery, decoded
@@ -35,11 +34,11 @@ class TargetRoutes:
     async def put(self, call: Call[str, NoQuery, NewTarget]) -> web.StreamResponse:
         """Create or change a target."""
         # The audit log must not get the body: a URL, above all a refused one, may hold a secret.
-        call.request[DETAILS] = None
+        call.request.details = None
         gets_status = None if call.body.gets_status is UNSET else call.body.gets_status
         await self._targets.put(call.target, call.body.url, call.body.secret, gets_status=gets_status)
         status = await self._control.status(call.target)
-        call.request[DETAILS] = NewTarget(status.url, gets_status=call.body.gets_status)
+        call.request.details = NewTarget(status.url, gets_status=call.body.gets_status)
         return json_response(status)
 
     async def remove(self, call: Call[str, TargetRemovalQuery, None]) -> web.StreamResponse:

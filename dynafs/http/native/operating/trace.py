@@ -24,4 +24,4 @@ class TraceRoutes:
             await call.access.permit.recheck()
             return News() if update == TraceUpdate() else News(server_sent(update), update.is_last)
 
-        return await stream(call.request, self._traces.listen(call.query), news_of, SERVER_SENT)
+        return await stream(call.request.general, self._traces.listen(call.query), news_of, SERVER_SENT)

@@ -7,7 +7,6 @@ from dynafs.cluster.admission.tickets import next_turn
 from dynafs.core.files import Version
 from dynafs.core.files.ranges import ByteRange
 from dynafs.core.files.version import CHECKSUM_TYPE_FIELD, checksum_field
-from dynafs.http.access.callers import share_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.s3.call import S3Call
 from dynafs.http.s3.checksums import new_checksum
@@ -32,7 +31,7 @@ async def copied_checksum(
         and stored.get(CHECKSUM_TYPE_FIELD) == "FULL_OBJECT"
     ):
         return {field: stored[field]}
-    client = Pace(share_of(call.request), services.settings.http)
+    client = Pace(call.request.share, services.settings.http)
     with closing(await services.gateway.open(source.name, version, [span], client, source.customer_key)) as download:
         async for piece in download.pieces():
             checksum.update(bytes(piece.data))

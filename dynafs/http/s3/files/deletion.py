@@ -15,7 +15,6 @@ from dynafs.core.files.history.changes import Purge
 from dynafs.core.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.core.files.write_condition import WriteCondition
 from dynafs.errors import DynafsError, NotFound, PreconditionFailed, VersionIsMarker
-from dynafs.http.access.audit import subject_of
 from dynafs.http.access.conditions import (
     IF_MATCH,
     present,
@@ -24,8 +23,7 @@ from dynafs.http.bucket_errors import with_bucket
 from dynafs.http.deletes import note_failed, note_purged
 from dynafs.http.failures import note_failure
 from dynafs.http.fast_path.ready import ReadyResponse
-from dynafs.http.recording.record import Subject
-from dynafs.http.s3.call import S3Call, S3Head, retry_key_of, write_condition_of, xml_response
+from dynafs.http.s3.call import S3Call, retry_key_of, write_condition_of, xml_response
 from dynafs.http.s3.documents import Content, Element
 from dynafs.http.s3.errors import MARKER_HEADER, VERSION_HEADER, S3Error, refusal_of
 from dynafs.http.s3.etags import stored_condition
@@ -56,7 +54,7 @@ class DeleteCondition(NamedTuple):
     size_bytes: str | None = None
 
     @classmethod
-    def by_headers(cls, call: S3Head) -> "DeleteCondition":
+    def by_headers(cls, call: S3Call) -> "DeleteCondition":
         """Return what the header fields of a request say. Raises RequestInvalid."""
         headers = call.headers
         return cls(
@@ -99,13 +97,7 @@ class DeletionOperations:
 
     async def delete(self, call: S3Call) -> web.StreamResponse:
         """Delete a file, or remove one of its versions."""
-        return ReadyResponse(204, await self.delete_one(call, subject_of(call.request)))
-
-    async def delete_one(self, call: S3Head, subject: Subject) -> dict[str, str]:
-        """Carry out a DeleteObject, and return the headers of the response.
-
-        subject: receives what was deleted, for the audit log.
-        """
+        call.request.is_handed_over = True
         services = self._services
         wanted = DeleteCondition.by_headers(call)
         deletion = _Deletion(services, call, call.name, call.version_id)
@@ -115,9 +107,9 @@ class DeletionOperations:
             outcome = await services.deletion.delete(await deletion.plan(wanted, request))
         except DynafsError as error:
             outcome = error
-        deleted = deletion.result_of(outcome, subject)
+        deleted = deletion.result_of(outcome)
         fields = {VERSION_HEADER: deleted.version_id} if deleted.version_id else {}
-        return fields | ({MARKER_HEADER: "true"} if deleted.is_marker else {})
+        return ReadyResponse(204, fields | ({MARKER_HEADER: "true"} if deleted.is_marker else {}))
 
     async def delete_many(self, call: S3Call) -> web.StreamResponse:
         """Delete up to DELETED_MAX files and versions. Entries with the same key take effect in their order."""
@@ -127,7 +119,7 @@ class DeletionOperations:
         is_quiet = wanted.flag("Quiet")
         if not 0 < len(entries) <= DELETED_MAX:
             raise S3Error("MalformedXML", f"name 1 to {DELETED_MAX} objects")
-        subject_of(call.request).paths = [entry.path for entry in entries]
+        call.request.subject.paths = [entry.path for entry in entries]
         await self._services.deletion.delete_many(call.bucket, entries)
         kinds = ("Error",) if is_quiet else ("Deleted", "Error")
         return xml_response(
@@ -138,7 +130,7 @@ class DeletionOperations:
 class _Deletion:
     """The delete of one file, or the removal of one version, which is authorized."""
 
-    def __init__(self, services: Services, call: S3Head, name: FileName, version_id: str | None) -> None:
+    def __init__(self, services: Services, call: S3Call, name: FileName, version_id: str | None) -> None:
         self._services = services
         self._call = call
         self._name = name
@@ -180,7 +172,7 @@ class _Deletion:
         except VersionIsMarker as error:
             raise S3Error("PreconditionFailed", f"{error.message}; remove it without a condition") from None
 
-    def result_of(self, outcome: Version | DynafsError, subject: Subject) -> Deleted:
+    def result_of(self, outcome: Version | DynafsError) -> Deleted:
         """Return what the client is told, and tell the audit log. Raises an error that is one in S3, too."""
         call = self._call
         name = self._name
@@ -190,17 +182,16 @@ class _Deletion:
                 raise outcome
             if isinstance(outcome, PreconditionFailed) and outcome.evidence["field"] == "If-Match":
                 raise NotFound("file", str(name))
-            subject.deleted.append(str(name))
+            call.request.subject.deleted.append(str(name))
             return Deleted() if isinstance(outcome, DynafsError) else Deleted(outcome.version_id, outcome.is_marker)
         if isinstance(outcome, DynafsError):
             # Without versioning no such version can have existed, so this is no retry.
             if isinstance(outcome, NotFound) and self._is_versioned:
                 return Deleted(version_id)
             raise outcome
-        assert isinstance(call, S3Call), "the fast path removes no versions"
         note_purged(call.request, name.path, version_id, bypasses=self._bypasses)
         if not outcome.is_marker:
-            subject.deleted.append(str(name))
+            call.request.subject.deleted.append(str(name))
         return Deleted(version_id, outcome.is_marker)
 
 
@@ -252,7 +243,7 @@ class _Entry:
             self._fail(outcome)
             return
         try:
-            deleted = self._deletion.result_of(outcome, subject_of(self._call.request))
+            deleted = self._deletion.result_of(outcome)
         except DynafsError as error:
             self._fail(error)
             return
@@ -260,7 +251,7 @@ class _Entry:
             self.report |= {"DeleteMarker": True, "DeleteMarkerVersionId": deleted.version_id}
 
     def _fail(self, error: DynafsError) -> None:
-        refusal = refusal_of(with_bucket(error, subject_of(self._call.request)))
+        refusal = refusal_of(with_bucket(error, self._call.request.subject))
         note_failed(self._call.request, self.path, refusal.code)
         note_failure(self._call.request, refusal.status, error)
         self.kind = "Error"

@@ -182,7 +182,7 @@ class MultipartOperations:
         return xml_response(
             "CompleteMultipartUploadResult",
             {
-                "Location": location_of(call.request, call.parsed, name.path),
+                "Location": location_of(call.request.general, call.parsed, name.path),
                 "Bucket": name.bucket,
                 "Key": name.path,
                 "ETag": marked_etag(done.etag, is_md5=session.has_md5_etags),

@@ -1,17 +1,15 @@
 """The S3 handlers for PutObject, GetObject, HeadObject and CopyObject.
 
 The router calls `put`, `get` and `copy` after it has authorized the request. They translate it into calls of
-`FileGateway`, the object service that all APIs share. The fast path, which serves small requests without aiohttp, calls
-their steps `asked_put`, `store` and `find` directly, so both paths follow the same rules.
+`FileGateway`, the object service that all APIs share.
 
 Here, "fields" are response headers. A version has an "envelope" (its wrapped key) only if it is encrypted.
 """
 
 import time
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 
-import msgspec
 from aiohttp import web
 
 from dynafs.core.access import Action
@@ -21,19 +19,16 @@ from dynafs.core.files.ranges import ByteRange
 from dynafs.core.files.tags import tags_of
 from dynafs.core.files.version import CHECKSUM_TYPE_FIELD, REDIRECT_FIELD, S3_HEADER_FIELDS, TAGS_FIELD
 from dynafs.errors.counts import counted
-from dynafs.http.access.permissions import Access
 from dynafs.http.acls import acl_of_copy
-from dynafs.http.connections.pace import Pace
 from dynafs.http.download import Sender, single_range
 from dynafs.http.fast_path.ready import ReadyResponse
+from dynafs.http.fast_path.request import FastRequest
 from dynafs.http.fields import Headers
 from dynafs.http.responses import http_date
 from dynafs.http.s3 import authentication
-from dynafs.http.s3.bodies import DeclaredBody
 from dynafs.http.s3.call import (
     META_PREFIX,
     S3Call,
-    S3Head,
     attributes_of,
     check_source,
     checksum_elements,
@@ -70,7 +65,7 @@ from dynafs.http.s3.versions import (
     reading_copy_source,
     version_field,
 )
-from dynafs.objects.gateway import SSE_S3, UNCHANGED, Attributes, BodyInfo, CopySource, Write
+from dynafs.objects.gateway import SSE_S3, UNCHANGED, Attributes, BodyInfo, CopySource
 from dynafs.objects.multipart.upload_sessions import PARTS_MAX
 from dynafs.services import Services
 
@@ -78,19 +73,6 @@ from dynafs.services import Services
 _CHANGES = frozenset(
     {"x-amz-storage-class", "x-amz-checksum-algorithm", REDIRECT_FIELD.lower(), ENCRYPTION, *KEY_HEADERS}
 )
-
-
-class Put(msgspec.Struct, frozen=True):
-    """What the headers of a PutObject ask for.
-
-    metadata: to be stored with the object. The body's checksum is added to it as the body is read.
-    customer_key: the request's SSE-C key.
-    """
-
-    write: Write
-    content_type: str
-    metadata: dict[str, str]
-    customer_key: bytes | None
 
 
 class ObjectOperations:
@@ -104,43 +86,26 @@ class ObjectOperations:
 
     async def put(self, call: S3Call) -> web.StreamResponse:
         """Handle PutObject, streaming the body into the store."""
-        put = await self.asked_put(call)
-        body, pace = call.body(self._services, put.metadata)
+        services = self._services
+        request = call.request
+        metadata, lock, encryption = await put_options(services, call)
+        content_type = content_type_of(call.parsed.headers)
+        write = write_of(call, lock=lock, encryption=encryption)
+        name = write.name
+        body, pace = call.body(services, metadata)  # it adds its checksum to the metadata as it is read
         if body.size_bytes is None and "Transfer-Encoding" not in call.headers:
             raise S3Error("MissingContentLength", "You must provide the Content-Length HTTP header.")
-        fields = await self.store(put, body, pace, body.pieces())
-        return ReadyResponse(200, fields)
-
-    async def asked_put(self, call: S3Head) -> Put:
-        """Parse and validate the headers of a PutObject, without reading the body or changing anything.
-
-        Raises DynafsError.
-        """
-        metadata, lock, encryption = await put_options(self._services, call)
-        content_type = content_type_of(call.parsed.headers)
-        return Put(write_of(call, lock=lock, encryption=encryption), content_type, metadata, call.customer_key)
-
-    async def store(
-        self, put: Put, body: DeclaredBody, pace: Pace, contents: AsyncIterator[bytes] | bytes
-    ) -> dict[str, str]:
-        """Store an object, and return the headers of the PutObject response.
-
-        body: the size and digests that the request declares.
-        pace: watches for a client that sends too slowly.
-        contents: the decoded body as a stream, or as bytes if it is small enough to be stored with the metadata.
-        """
-        services = self._services
-        name = put.write.name
-        info = BodyInfo(body.size_bytes, put.content_type, put.metadata, body.expected, pace, has_md5_etag=True)
-        stored = await written(services.gateway.put(put.write, info, contents), name)
+        info = BodyInfo(body.size_bytes, content_type, metadata, body.expected, pace, has_md5_etag=True)
+        contents = request.hand_over(body.contents_of) if isinstance(request, FastRequest) else body.pieces()
+        stored = await written(services.gateway.put(write, info, contents), name)
         version = stored.receipt.version
         version_fields = new_version_field(version.version_id)
         expiration = await expiration_of(services, name, version)
         fields = version_fields | expiration
         encrypted = self._unencrypted_fields
         if version.envelope is not None:
-            version, encrypted = self._apply_key(version, put.customer_key)
-        return {"ETag": shown_etag(version), **checksums_of(version), **encrypted, **fields}
+            version, encrypted = self._apply_key(version, call.customer_key)
+        return ReadyResponse(200, {"ETag": shown_etag(version), **checksums_of(version), **encrypted, **fields})
 
     def _apply_key(self, version: Version, customer_key: bytes | None) -> tuple[Version, Mapping[str, str]]:
         """Check a request's SSE-C key; return the version with decrypted checksums, and its encryption headers."""
@@ -148,37 +113,15 @@ class ObjectOperations:
         return readable, self._encryption_fields(version.envelope, customer_key)
 
     async def get(self, call: S3Call) -> web.StreamResponse:
-        """Handle GetObject and HeadObject, for a whole object, a range or a part."""
-        name = call.name
-        version, fields = await self.find(
-            call.access, name, call.sender, call.parsed.query, call.version_id, call.customer_key
-        )
-        fields |= exact_values(call.headers, version)
-        conditions = read_conditions_of(call)
-        rule = partial(_range_to_send, call, version, fields)
-        return await self._sender.respond(call.request, name, version, fields, conditions, rule, call.customer_key)
+        """Handle GetObject and HeadObject, for a whole object, a range or a part.
 
-    async def find(
-        self,
-        access: Access,
-        name: FileName,
-        sender: authentication.Signer,
-        query: Mapping[str, str],
-        version_id: str | None = None,
-        customer_key: bytes | None = None,
-    ) -> tuple[Version, dict[str, str]]:
-        """Look up a version, confirm that the caller may read it, and return it with its response headers.
-
-        The headers lack the length and the checksum, which depend on the range. They show the tag count and the Object
-        Lock settings only to callers who may see those.
-
-        access: the caller's permissions, which can depend on the version's tags and ACL.
-        sender: who sent the request, and whether it is signed.
-        query: may override headers with `response-*` parameters.
-        version_id: None for the current version.
-        customer_key: the request's SSE-C key.
+        The headers show the tag count and the Object Lock settings only to callers who may see those.
         """
         services = self._services
+        name = FileName.parse(call.parsed.bucket, call.parsed.key)
+        access = call.access
+        version_id = call.version_id
+        customer_key = call.customer_key
         record = await services.gateway.stat(name, version_id=version_id)
         version = record.files[0]
         reading = action_on(Action.GET_FILE, version_id)
@@ -186,9 +129,9 @@ class ObjectOperations:
         encrypted = self._unencrypted_fields
         if version.envelope is not None or customer_key is not None:
             version, encrypted = self._apply_key(version, customer_key)
-        fields = self._fields(version, sender, query)
+        fields = self._fields(version, call.sender, call.parsed.query)
         fields |= encrypted
-        tags = tags_of(version) if TAGS_FIELD in version.metadata and sender.caller.is_known else None
+        tags = tags_of(version) if TAGS_FIELD in version.metadata and call.sender.caller.is_known else None
         if tags:
             reading_tags = action_on(Action.GET_FILE_TAGS, version_id)
             if await access.includes(reading, reading_tags, name.bucket, name.path, file=version):
@@ -199,7 +142,10 @@ class ObjectOperations:
             fields |= lock_fields(lock)
         if version_id is None:  # the date would be wrong for a noncurrent version
             fields |= await expiration_of(services, name, version)
-        return version, fields
+        fields |= exact_values(call.parsed.headers, version)
+        conditions = read_conditions_of(call) if call.request.may_have_conditions else None
+        rule = partial(_range_to_send, call, version, fields)
+        return await self._sender.respond(call.request, name, version, fields, conditions, rule, customer_key)
 
     def _fields(self, version: Version, sender: authentication.Signer, query: Mapping[str, str]) -> dict[str, str]:
         """Return the standard headers and user metadata of a version, with the query's `response-*` overrides.
@@ -332,11 +278,11 @@ def _range_to_send(
 
     Raises S3Error for an unusable `partNumber`.
     """
-    ranges = single_range(selected)
+    ranges = single_range(selected) if selected else ()
     if "partNumber" in call.parsed.query:
         ranges = [_part_of(call, version, fields)] if version.size_bytes else ()
     is_whole = not ranges or ranges[0] == (0, version.size_bytes)
-    if is_whole and wants_checksum(call.headers):
+    if is_whole and wants_checksum(call.parsed.headers):
         fields |= checksums_of(version) | fields  # a part's checksum, if already set, takes precedence
     return ranges
 

@@ -2,7 +2,7 @@
 
 from dynafs.core.files.history.locks import NO_LOCK, Lock
 from dynafs.http.fields import Headers
-from dynafs.http.s3.call import S3Head, attributes_of
+from dynafs.http.s3.call import S3Call, attributes_of
 from dynafs.http.s3.sse import asked_encryption
 from dynafs.http.s3.subresources.acl import acl_field, given_acl
 from dynafs.http.s3.subresources.locks import given_lock
@@ -13,7 +13,7 @@ from dynafs.objects.gateway import Encryption
 from dynafs.services import Services
 
 
-async def put_options(services: Services, call: S3Head) -> tuple[dict[str, str], Lock, Encryption | None]:
+async def put_options(services: Services, call: S3Call) -> tuple[dict[str, str], Lock, Encryption | None]:
     """Return the metadata, lock and encryption of the new file. Raises DynafsError for an invalid or forbidden one."""
     if not call.parsed.names.options:
         return {}, NO_LOCK, None

@@ -16,15 +16,13 @@ from dynafs.core.files.notifications import POST
 from dynafs.core.files.tags import FILE_TAGS_MAX
 from dynafs.core.files.version import TAGS_FIELD
 from dynafs.errors import NotSupported, Unauthorized
-from dynafs.http.access.audit import DETAILS, subject_of
-from dynafs.http.access.callers import Caller, Callers, share_of
+from dynafs.http.access.callers import Caller, Callers
 from dynafs.http.access.conditions import (
     REQUEST_TAG,
     age_facts,
     tag_facts,
 )
 from dynafs.http.access.permissions import Access
-from dynafs.http.access.permit import PERMIT
 from dynafs.http.connections.pace import Pace
 from dynafs.http.exchange import Exchange
 from dynafs.http.fast_path.ready import ReadyResponse
@@ -84,16 +82,16 @@ class FormUploads:
 
     async def post(self, request: ClientRequest, parsed: S3Request) -> web.StreamResponse:
         """Store the file of a form. Raises DynafsError."""
-        pace = Pace(share_of(request), self._services.settings.http)
+        pace = Pace(request.share, self._services.settings.http)
         fields, form = await SentForm.read(request, parsed.headers["Content-Type"], pace)
-        subject_of(request).file = fields.get("key", "")
+        request.subject.file = fields.get("key", "")
         claim = FormClaim.of(fields)
         caller = await self._caller_of(claim, fields.get(SESSION_TOKEN, ""))
         await self._exchange.admit(request, caller)
-        pace.address = share_of(request)  # the key of a form is in its body
+        pace.address = request.share  # the key of a form is in its body
         headers = CIMultiDict({ACL_HEADER if field == "acl" else field: value for field, value in fields.items()})
         access = access_of(self._services, caller, request.client, parsed, "PostObject", headers)
-        request[PERMIT] = access.permit
+        request.permit = access.permit
         if claim is not None:
             age = AGELESS if claim.scope is None else age_facts(claim.scope.time, time.time())
             access = access.given({**signature_facts("POST", is_old=claim.scope is None), **age})
@@ -107,7 +105,7 @@ class FormUploads:
         name = FileName.parse(parsed.bucket, fields["key"])
         customer_key = customer_key_in(headers, request, self._services.settings.http)
         receipt = await self._store(access, name, headers, sized(form.pieces(), policy), pace, customer_key)
-        request[DETAILS] = [stored_file(name, receipt)]
+        request.details = [stored_file(name, receipt)]
         encrypted = encryption_fields(self._services.settings.s3, receipt.version.envelope, customer_key)
         return _response(request, parsed, fields, receipt.version, encrypted)
 

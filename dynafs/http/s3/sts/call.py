@@ -6,7 +6,6 @@ from typing import NamedTuple
 
 from dynafs.core.access.session import DURATION_S_MAX, DURATION_S_MIN, SessionKey, Terms
 from dynafs.errors import RequestInvalid
-from dynafs.http.access.audit import DETAILS
 from dynafs.http.access.callers import Caller
 from dynafs.http.oidc.identities import WebIdentities
 from dynafs.http.request import ClientRequest
@@ -68,7 +67,7 @@ class StsCall(NamedTuple):
         key = known.key
         session = known.key.session
         expires = iso_time(known.key.expires_unix_ms)
-        self.request[DETAILS] = {
+        self.request.details = {
             "session": session.id,
             "name": session.terms.name,
             "key": key.id,

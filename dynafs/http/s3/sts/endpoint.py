@@ -9,8 +9,7 @@ from aiohttp import web
 
 from dynafs.core.access import Action
 from dynafs.errors import RequestInvalid
-from dynafs.http.access.audit import subject_of
-from dynafs.http.access.callers import UNKNOWN, share_of
+from dynafs.http.access.callers import UNKNOWN
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.exchange import Exchange
@@ -61,7 +60,7 @@ class StsEndpoint:
     async def answer(self, request: ClientRequest, parsed: S3Request) -> web.StreamResponse:
         """Return the response. Raises DynafsError."""
         request.dialect = STS
-        subject = subject_of(request)
+        subject = request.subject
         body = await self._body(request)
         fields = _fields(parsed, body)
         name = fields.get("Action", "")
@@ -85,7 +84,7 @@ class StsEndpoint:
 
     async def _body(self, request: ClientRequest) -> bytes:
         body = bytearray()
-        async for piece in body_of(request, Pace(share_of(request), self._services.settings.http)):
+        async for piece in body_of(request, Pace(request.share, self._services.settings.http)):
             body += piece
             if len(body) > BODY_SIZE_BYTES_MAX:
                 raise RequestInvalid("body", f"an STS request has at most {BODY_SIZE_BYTES_MAX} bytes")

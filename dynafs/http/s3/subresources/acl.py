@@ -13,7 +13,6 @@ from dynafs.core.access import Action, BucketRight, Right
 from dynafs.core.files import FileName
 from dynafs.core.files.acls import PRIVATE, PUBLIC_READ, Acl, acl_of
 from dynafs.core.files.version import ACL_FIELD
-from dynafs.http.access.audit import DETAILS
 from dynafs.http.access.permissions import Access
 from dynafs.http.acls import check_may_set, reading_acl, replace_acl
 from dynafs.http.fields import Headers
@@ -101,7 +100,7 @@ class AclOperations:
         body = await call.body(services)[0].whole(services.upload_buffers)
         _check_is_given(call.headers, body)
         if acl := await _file_acl(services, call.bucket, call.headers, body):
-            call.request[DETAILS] = {"acl": acl, "version_id": call.version_id}
+            call.request.details = {"acl": acl, "version_id": call.version_id}
             change = replace_acl(call.access, call.name, call.version_id, acl)
             return web.Response(headers=await changed_in_place(services, call.bucket, change))
         version = await services.gateway.newest(call.name, call.version_id)

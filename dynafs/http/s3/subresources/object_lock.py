@@ -6,7 +6,6 @@ from dynafs.core.access import Action
 from dynafs.core.files.history.changes import SetLegalHold, SetRetention
 from dynafs.core.files.history.locks import Lock
 from dynafs.errors import LockNotEnabled
-from dynafs.http.access.audit import DETAILS
 from dynafs.http.access.conditions import (
     lock_facts,
 )
@@ -38,7 +37,7 @@ class LockOperations:
     async def replace_of_bucket(self, call: S3Call) -> web.StreamResponse:
         """Turn Object Lock on, and replace the default retention."""
         default = locks.default_retention_in(await call.document(self._services, _CONFIGURATION))
-        call.request[DETAILS] = {"default_retention": default}
+        call.request.details = {"default_retention": default}
         await self._services.versioning.set_lock(call.bucket, default)
         return web.Response()
 
@@ -56,7 +55,7 @@ class LockOperations:
         access = call.access.given(lock_facts(Lock(retention)))
         await access.require(Action.PUT_RETENTION, call.bucket, call.name.path)
         bypasses = await locks.bypasses_governance(access, call.name, call.headers)
-        call.request[DETAILS] = {"retention": retention, "bypass_governance": bypasses}
+        call.request.details = {"retention": retention, "bypass_governance": bypasses}
         return await self._change(call, SetRetention(call.version_id, retention, bypasses))
 
     async def show_hold(self, call: S3Call) -> web.StreamResponse:
@@ -70,7 +69,7 @@ class LockOperations:
         """Place or lift the legal hold of a version."""
         await self._check_enabled(call.bucket)
         is_on = locks.hold_in(await call.document(self._services, "LegalHold"))
-        call.request[DETAILS] = {"legal_hold": is_on}
+        call.request.details = {"legal_hold": is_on}
         action = Action.PUT_LEGAL_HOLD if is_on else Action.LIFT_LEGAL_HOLD
         await call.access.given(lock_facts(Lock(None, is_on))).require(action, call.bucket, call.name.path)
         return await self._change(call, SetLegalHold(call.version_id, is_on))
@@ -86,5 +85,5 @@ class LockOperations:
     async def _change(self, call: S3Call, change: SetRetention | SetLegalHold) -> web.StreamResponse:
         with refusing_current_marker():
             version = await self._services.gateway.change(call.name, change)
-        call.request[DETAILS]["version_id"] = version.version_id
+        call.request.details["version_id"] = version.version_id
         return web.Response(headers=await version_field(self._services, call.bucket, version.version_id))

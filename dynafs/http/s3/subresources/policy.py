@@ -17,7 +17,6 @@ from dynafs.core.access.policy.visitors import opens_files
 from dynafs.core.access.rights import given_by
 from dynafs.core.files.acl_controls import LEGACY_POLICY
 from dynafs.errors import NotSafe, RingUndecided
-from dynafs.http.access.audit import DETAILS
 from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
@@ -69,7 +68,7 @@ class PolicyOperations:
         services = self._services
         await services.buckets.find(bucket)
         policy = parse_policy(await call.body(services)[0].whole(services.upload_buffers), bucket, is_stored=True)
-        call.request[DETAILS] = {"policy": policy_etag(policy.text), "is_public": policy.is_public}
+        call.request.details = {"policy": policy_etag(policy.text), "is_public": policy.is_public}
         try:
             await services.bucket_policies.replace(bucket, policy.text)
         except (NotSafe, RingUndecided) as not_yet:

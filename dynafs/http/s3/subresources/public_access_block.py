@@ -13,7 +13,6 @@ from aiohttp import web
 from dynafs.core.access import BucketRight
 from dynafs.core.files.acl_controls import SWITCHES, AclSwitch, PolicySwitch, switches_of
 from dynafs.errors import PublicAccessBlocked
-from dynafs.http.access.audit import DETAILS
 from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
@@ -58,7 +57,7 @@ class BlockOperations:
 
 async def set_public_rights(services: Services, call: S3Call, rights: Sequence[BucketRight]) -> None:
     """Replace the ACL of a request's bucket. Raises what `check_may_be_public` and `BucketAcls.replace` raise."""
-    call.request[DETAILS] = {"public": rights}
+    call.request.details = {"public": rights}
     if rights:
         await check_may_be_public(services, call.bucket)
     await services.bucket_acls.replace(call.bucket, rights)

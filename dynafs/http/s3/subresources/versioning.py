@@ -5,7 +5,6 @@ from aiohttp import web
 from dynafs.api.headers import FILE_ACLS
 from dynafs.core.access.policy.bucket_rules import rules_of
 from dynafs.core.files.versioning import VersioningMode, versioning_of
-from dynafs.http.access.audit import DETAILS
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
 from dynafs.services import Services
@@ -51,7 +50,7 @@ class VersioningOperations:
             return web.Response()
         if status not in _MODES:
             raise S3Error("MalformedXML", "the Status of versioning is Enabled or Suspended")
-        call.request[DETAILS] = {"status": _MODES[status]}
+        call.request.details = {"status": _MODES[status]}
         await services.versioning.set_mode(call.bucket, _MODES[status])
         if mfa_delete:
             await services.bucket_settings.change(call.bucket, MFA_DELETE, mfa_delete)
