@@ -54,7 +54,7 @@ from dynafs.objects.contents.assembly import AssemblyServices
 from dynafs.objects.contents.chunker import ChunkerServices
 from dynafs.objects.contents.claims import Claims
 from dynafs.objects.contents.file_keys import FileKeys
-from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.files import ReplicatedFiles
 from dynafs.objects.contents.lease import LeaseTerms
 from dynafs.objects.contents.outcomes import Outcomes
 from dynafs.objects.contents.publish import Publisher
@@ -127,7 +127,9 @@ class RequestServices(BasicServices):
         self.upload_buffers = ByteBudget("upload seat", limits.upload_seat_bytes, wait_s)
         self.sending = ByteBudget("upload send", limits.upload_send_bytes, math.inf)  # only peers hold it
         self.downloads = ByteBudget("download", limits.download_bytes, wait_s)
-        self.files = FileReader(self.records, self.committer, self.chunks, self.downloads, limits.download_chunks_ahead)
+        self.files = ReplicatedFiles(
+            self.records, self.committer, self.chunks, self.downloads, limits.download_chunks_ahead
+        )
         self.references = ReferenceNotifier(self.cluster, self.files)
         lease_terms = LeaseTerms.of(self.cluster.limits)
         claims = self._claims = Claims(self.cluster, self.references, self.chunks, self.sending, lease_terms)

@@ -15,7 +15,7 @@ from dynafs.core.files import FileName
 from dynafs.core.ring.fragments import fragment_id
 from dynafs.core.wire.segments import chunk_id_of
 from dynafs.http.connections import reading_watch
-from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.files import ReplicatedFiles
 from tests.support.coding import pieces, turn_code_on
 from tests.support.compression import text
 from tests.support.encryption import ENCRYPTION, turn_encryption_on
@@ -89,13 +89,13 @@ async def test_paused_downloads_hold_nothing_and_outlast_a_delete(make_cluster, 
 @pytest.mark.parametrize("is_encrypted", [False, True])
 async def test_viewer_in_a_crowd_has_each_byte_read_once(make_cluster, session, view, monkeypatch, rng, is_encrypted):
     sizes = []
-    read_span = FileReader.read_span
+    read_span = ReplicatedFiles.read_span
 
     def counted(self, name, version, chunk_id, span):
         sizes.append(span.stop - span.start)
         return read_span(self, name, version, chunk_id, span)
 
-    monkeypatch.setattr(FileReader, "read_span", counted)
+    monkeypatch.setattr(ReplicatedFiles, "read_span", counted)
     monkeypatch.setattr("dynafs.http.download.CROWD_COUNT", 0, raising=False)
     cluster = make_cluster(count=1, n=1, r=1, w=1, **ENCRYPTION)
     await cluster.start()
@@ -130,8 +130,8 @@ async def test_open_ended_range_looks_its_object_up_once(make_cluster, session, 
     await cluster.start()
     assert await put(session, cluster.file_url("demo/film"), bytes(9 * MIB)) == 201
     lookups = []
-    read = FileReader.read
-    monkeypatch.setattr(FileReader, "read", lambda *given, **named: lookups.append(1) or read(*given, **named))
+    read = ReplicatedFiles.read
+    monkeypatch.setattr(ReplicatedFiles, "read", lambda *given, **named: lookups.append(1) or read(*given, **named))
     assert (await view(cluster, ranges="0-")).status == 206
     assert len(lookups) == 1
 

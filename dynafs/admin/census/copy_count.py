@@ -24,7 +24,7 @@ from dynafs.core.ring.fragments import SLOTS
 from dynafs.core.wire.messages.records import ReadRecord
 from dynafs.core.wire.records import decode_record
 from dynafs.errors import DynafsError
-from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.files import ReplicatedFiles
 from dynafs.objects.contents.references import all_chunk_ids
 
 #: Pauses before each further check of missing copies, and the most pause in one census. If a node lost its disk, all
@@ -80,7 +80,7 @@ class CopyCount:
     def __init__(
         self,
         cluster: Cluster,
-        files: FileReader,
+        files: ReplicatedFiles,
         report: CensusReport,
         paused_s: float = 0.0,
         is_accepted: Callable[[bytes], bool] = lambda _: False,

@@ -34,7 +34,7 @@ from dynafs.core.wire.messages.reclaim import AcceptLosses
 from dynafs.errors import ChunkUnavailable, NotFound, NotSafe, PeerOutdated, RequestInvalid
 from dynafs.errors.names import in_order
 from dynafs.local.ports import Facts
-from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.files import ReplicatedFiles
 from dynafs.objects.contents.references import all_chunk_ids
 from dynafs.objects.multipart.upload_sessions import UploadSessions
 
@@ -75,7 +75,7 @@ class LossSearch:
     """Takes the steps of a search."""
 
     def __init__(
-        self, cluster: Cluster, files: FileReader, chunks: ReplicatedChunks, uploads: UploadSessions, facts: Facts
+        self, cluster: Cluster, files: ReplicatedFiles, chunks: ReplicatedChunks, uploads: UploadSessions, facts: Facts
     ) -> None:
         self._facts = facts
         self._cluster = cluster

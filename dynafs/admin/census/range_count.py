@@ -18,7 +18,7 @@ from dynafs.core.wire.messages.operations import CountCopies, Report
 from dynafs.errors import Overloaded, RemoteProtocolError, RingChanged
 from dynafs.local.peers.dispatcher import Dispatcher
 from dynafs.local.ports import Answer, Facts
-from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.files import ReplicatedFiles
 
 #: Records counted before the event loop serves other tasks.
 TURN_RECORDS = 256
@@ -53,7 +53,7 @@ _decoder = msgspec.msgpack.Decoder(Counted)
 class RangeCounter:
     """Takes steps here, and requests them from peers."""
 
-    def __init__(self, cluster: Cluster, files: FileReader, throttle: Throttle, facts: Facts) -> None:
+    def __init__(self, cluster: Cluster, files: ReplicatedFiles, throttle: Throttle, facts: Facts) -> None:
         self._is_accepted = partial(is_accepted, facts)
         self._cluster = cluster
         self._files = files

@@ -14,7 +14,7 @@ from dynafs.core.quorum import QuorumPolicy
 from dynafs.errors import NotFound, RequestInvalid
 from dynafs.local.ports import Clock
 from dynafs.objects.catalog.listing import Listing, ListingReader
-from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.files import ReplicatedFiles
 from dynafs.objects.multipart.upload_sessions import UploadSessions
 
 #: After this time, a step ends with its current page.
@@ -30,7 +30,12 @@ class UnreadableCount:
     """Takes the steps of a count."""
 
     def __init__(
-        self, lister: ListingReader, files: FileReader, uploads: UploadSessions, policies: PolicySurvey, clock: Clock
+        self,
+        lister: ListingReader,
+        files: ReplicatedFiles,
+        uploads: UploadSessions,
+        policies: PolicySurvey,
+        clock: Clock,
     ) -> None:
         self._lister = lister
         self._files = files

@@ -19,7 +19,7 @@ from dynafs.core.wire.records import decode_record
 from dynafs.errors import DynafsError, NotFound, ReadQuorumLost, failure_code
 from dynafs.errors.names import name_list
 from dynafs.objects.catalog.buckets import Buckets
-from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.files import ReplicatedFiles
 from dynafs.objects.contents.references import all_chunk_ids
 
 #: Bad chunk copies listed by name; all are counted.
@@ -29,7 +29,7 @@ NAMED_MAX = 50
 class Explainer:
     """Reads one file's state on all nodes that may hold copies, without changing anything."""
 
-    def __init__(self, cluster: Cluster, buckets: Buckets, files: FileReader, inspector: CopyInspector) -> None:
+    def __init__(self, cluster: Cluster, buckets: Buckets, files: ReplicatedFiles, inspector: CopyInspector) -> None:
         self._cluster = cluster
         self._buckets = buckets
         self._files = files

@@ -50,7 +50,7 @@ from dynafs.objects.auditing.own_deletes import (
 from dynafs.objects.catalog.bucket_settings import BucketSettings
 from dynafs.objects.catalog.buckets import Buckets
 from dynafs.objects.catalog.versions import VersionLister
-from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.files import ReplicatedFiles
 from dynafs.objects.events.announcer import Announcer, Cause, Commit
 from dynafs.objects.events.event import Actor
 from dynafs.objects.multipart.open_uploads import OpenUpload
@@ -80,7 +80,7 @@ class PassServices(NamedTuple):
 
     buckets: Buckets
     settings: BucketSettings
-    files: FileReader
+    files: ReplicatedFiles
     uploads: UploadSessions
     versions: VersionLister
     committer: Committer

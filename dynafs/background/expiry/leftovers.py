@@ -24,7 +24,7 @@ from dynafs.core.quorum import QuorumPolicy
 from dynafs.errors import DynafsError, NotFound
 from dynafs.local.ports import Store
 from dynafs.objects.auditing.own_deletes import EXPIRE_UPLOAD, Expired, OwnDeletes
-from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.files import ReplicatedFiles
 from dynafs.objects.contents.outcomes import KEPT_S
 from dynafs.objects.multipart.upload_records import LIFETIME_S, unfinished_upload
 from dynafs.objects.multipart.upload_sessions import began_ms_of
@@ -45,7 +45,7 @@ class LeftoverKeeper:
         self,
         cluster: Cluster,
         store: Store,
-        files: FileReader,
+        files: ReplicatedFiles,
         committer: Committer,
         jobs: JobRegistry,
         throttle: ClusterThrottle,

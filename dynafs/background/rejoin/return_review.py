@@ -71,7 +71,7 @@ from dynafs.local.storage.index.stored import stored_record
 from dynafs.objects.catalog.buckets import Buckets
 from dynafs.objects.catalog.commit_modes import CommitModes
 from dynafs.objects.contents.claims import ChunkClaim, Claims
-from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.files import ReplicatedFiles
 from dynafs.objects.contents.references import all_chunk_ids
 
 log = get_logger()
@@ -96,7 +96,7 @@ class ReviewServices(NamedTuple):
     records: ReplicatedRecords
     buckets: Buckets
     modes: CommitModes
-    files: FileReader
+    files: ReplicatedFiles
     claims: Claims
     max_clock_skew_ms: int
     clock: Clock

@@ -13,11 +13,11 @@ from dynafs.core.files import Version
 from dynafs.core.ring.view import RingView
 from dynafs.errors import DynafsError
 from dynafs.local.ports import Store
-from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.files import ReplicatedFiles
 from dynafs.objects.contents.references import all_chunk_ids
 
 
-async def unlist_chunks(store: Store, files: FileReader, view: RingView, key: bytes, version: Version) -> None:
+async def unlist_chunks(store: Store, files: ReplicatedFiles, view: RingView, key: bytes, version: Version) -> None:
     """Renew the local references of a version as its upload would. An error costs at most that alarm."""
     with suppress(DynafsError):
         async for chunk_ids in all_chunk_ids(files, key, version):

@@ -60,7 +60,7 @@ from dynafs.errors import DynafsError, StoreCorrupt
 from dynafs.local.ports import Clock, Store
 from dynafs.local.storage.index.merkle import RECORDS
 from dynafs.local.storage.index.stored import decode_stored, stored_record
-from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.files import ReplicatedFiles
 from dynafs.objects.contents.references import all_chunk_ids, by_owner, may_be_coded
 
 #: Records that are visited together.
@@ -129,7 +129,7 @@ class RecordWalk:
         store: Store,
         handoff: Handoff,
         reaper: TombstoneReaper,
-        files: FileReader,
+        files: ReplicatedFiles,
         transfers: Transfers,
         clock: Clock,
         jobs: JobRegistry,

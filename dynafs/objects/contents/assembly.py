@@ -19,7 +19,7 @@ from dynafs.core.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.local.ports import Clock
 from dynafs.objects.catalog.quotas import Quotas
 from dynafs.objects.contents.claims import ChunkClaim, Claims
-from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.files import ReplicatedFiles
 from dynafs.objects.contents.lease import Lease, LeaseTerms
 from dynafs.objects.contents.outcomes import Outcomes
 from dynafs.objects.contents.publish import CommitWrapper, Held, Publisher, WriteTarget
@@ -32,7 +32,7 @@ class AssemblyServices(NamedTuple):
     inline_limit_bytes: the size up to which contents are stored in the record itself.
     """
 
-    files: FileReader
+    files: ReplicatedFiles
     chunks: ReplicatedChunks
     references: ReferenceNotifier
     committer: Committer

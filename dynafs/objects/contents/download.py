@@ -31,7 +31,7 @@ SendCached = Callable[[Sequence[CachedRange]], Awaitable[int]]
 
 
 class ChunkSource(Protocol):
-    """The source of chunks and of memory for them; see `FileReader`."""
+    """The source of chunks and of memory for them; see `ReplicatedFiles`."""
 
     @property
     def chunks_ahead(self) -> int:

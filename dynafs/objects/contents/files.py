@@ -33,7 +33,7 @@ SEEN_SIZE_BYTES_MAX = 32 << 10
 WHOLE_CHUNKS_MAX = 2
 
 
-class FileReader:
+class ReplicatedFiles:
     """Reads, deletes and streams files."""
 
     def __init__(
@@ -44,7 +44,7 @@ class FileReader:
         budget: ByteBudget,
         chunks_ahead: int,
     ) -> None:
-        """Set up the reader.
+        """Set up access to the files of a cluster.
 
         budget: the memory budget for the chunks of downloads.
         chunks_ahead: how many chunks a download may fetch ahead of its client. The property of this name can be higher.

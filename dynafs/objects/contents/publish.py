@@ -38,7 +38,7 @@ from dynafs.errors import (
 )
 from dynafs.local.ports import Clock
 from dynafs.objects.catalog.quotas import Quotas
-from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.files import ReplicatedFiles
 from dynafs.objects.contents.lease import Lease
 from dynafs.objects.contents.outcomes import Outcomes, RequestKey
 from dynafs.objects.events.announcer import Announcer, Cause, Commit
@@ -102,7 +102,7 @@ class Publisher:
     def __init__(
         self,
         committer: Committer,
-        files: FileReader,
+        files: ReplicatedFiles,
         outcomes: Outcomes,
         quotas: Quotas,
         clock: Clock,

@@ -31,7 +31,7 @@ from dynafs.core.wire.messages.replies import states_of
 from dynafs.errors import DynafsError, PeerTimeout, RingOutdated, failure_code
 from dynafs.local.observe.events import get_logger
 from dynafs.local.observe.supervision import reporting
-from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.files import ReplicatedFiles
 from dynafs.objects.contents.missed_releases import MissedReleases, Row
 
 log = get_logger()
@@ -63,7 +63,7 @@ class _Release(NamedTuple):
 class ReferenceNotifier:
     """Notifies the owners of chunks about uploads that no longer need them."""
 
-    def __init__(self, cluster: Cluster, files: FileReader) -> None:
+    def __init__(self, cluster: Cluster, files: ReplicatedFiles) -> None:
         self._cluster = cluster
         self._files = files
         self._waiting: deque[_Release] = deque()
@@ -312,7 +312,7 @@ def may_be_coded(version: Version) -> bool:
     )
 
 
-async def all_chunk_ids(files: FileReader, key: bytes, version: Version) -> AsyncIterator[tuple[bytes, ...]]:
+async def all_chunk_ids(files: ReplicatedFiles, key: bytes, version: Version) -> AsyncIterator[tuple[bytes, ...]]:
     """Yield the ids of a version's chunks and manifest pages, at most 1024 at a time.
 
     key: the key of the object or history row that has the version.

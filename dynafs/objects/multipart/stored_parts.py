@@ -14,7 +14,7 @@ from dynafs.core.wire.messages.records import ReadRecord, ScanRecords
 from dynafs.core.wire.records import decode_record
 from dynafs.errors import DynafsError, PartsIncomplete
 from dynafs.objects.catalog.page_shares import ring_share, rows_for
-from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.files import ReplicatedFiles
 from dynafs.objects.multipart.part_choice import ListedPart
 
 #: Parts whose records are read with one request.
@@ -26,7 +26,7 @@ READS_AT_ONCE = 32
 class PartReader:
     """Reads parts. A listing has found out which versions are the newest, so that any copy of these will do."""
 
-    def __init__(self, cluster: Cluster, files: FileReader, policy: QuorumPolicy, inline_limit_bytes: int) -> None:
+    def __init__(self, cluster: Cluster, files: ReplicatedFiles, policy: QuorumPolicy, inline_limit_bytes: int) -> None:
         self._cluster = cluster
         self._files = files
         self._policy = policy

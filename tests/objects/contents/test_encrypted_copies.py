@@ -9,7 +9,7 @@ from dynafs.core.files.file_key import FileKey, wrap_key
 from dynafs.core.files.policy import BucketPolicy
 from dynafs.core.files.version import CHECKSUM_TYPE_FIELD, ETAG_DIGEST, PARTS_FIELD
 from dynafs.core.ring.store_keys import StoreKeys
-from dynafs.objects.contents.files import FileReader
+from dynafs.objects.contents.files import ReplicatedFiles
 from dynafs.objects.events.event import Actor
 from dynafs.objects.gateway import SSE_S3, UNCHANGED, BodyInfo, CopySource, Encryption, Write
 from tests.support.encryption import ENCRYPTION, turn_encryption_on
@@ -29,16 +29,16 @@ async def available(make_cluster):
 
 async def test_encrypting_in_place_keeps_a_write_that_comes_meanwhile(make_cluster, session, monkeypatch):
     cluster, services = await available(make_cluster)
-    url, stream = cluster.file_url("demo/a"), FileReader.stream
+    url, stream = cluster.file_url("demo/a"), ReplicatedFiles.stream
 
     async def overtaken(*arguments):
-        monkeypatch.setattr(FileReader, "stream", stream)
+        monkeypatch.setattr(ReplicatedFiles, "stream", stream)
         async for piece in stream(*arguments):
             yield piece
         await put(session, f"{url}?w=3", b"new")
 
     await put(session, f"{url}?w=3", b"old")
-    monkeypatch.setattr(FileReader, "stream", overtaken)
+    monkeypatch.setattr(ReplicatedFiles, "stream", overtaken)
     written = await services.gateway.amend(NAME, UNCHANGED, copier=Actor, encryption=SSE_S3)
     assert written.receipt.version.envelope is not None
     assert await get(session, url) == (200, b"new")
