@@ -92,7 +92,7 @@ class Outflow(Pace):
 
         return await self.respond(request, response, write_body)
 
-    async def take_turn(self, request: ClientRequest, size_bytes: int) -> None:
+    async def take_turn(self, request: Request, size_bytes: int) -> None:
         """Wait until the next piece may be sent. Raises like `recheck`."""
         await self._connection.ticket.next_turn(size_bytes)
         await request.recheck()
@@ -210,7 +210,7 @@ class Outflow(Pace):
             raise ConnectionResetError("the client closed the connection")
         return transport
 
-    async def finish(self, offered_bytes: int, write_rest: Callable[[], Awaitable[None]]) -> bool:
+    async def finish(self, request: Request, offered_bytes: int, write_rest: Callable[[], Awaitable[None]]) -> bool:
         """Complete a body on the fast path; return whether the client is still there.
 
         offered_bytes: how much of it is already written to the connection.
@@ -220,6 +220,7 @@ class Outflow(Pace):
         try:
             await write_rest()
         except DynafsError as error:
+            note_failure(request, status_of(error), error)
             self._abort(error.code)
             self._free(error)
             return False

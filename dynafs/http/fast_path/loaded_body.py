@@ -6,8 +6,9 @@ from typing import NamedTuple
 
 from dynafs.cluster.admission.reservation import Reservation
 from dynafs.core.files import FileName, Version
-from dynafs.http.connections.feeder import STEP_BYTES, Feeder, TakeTurn
+from dynafs.http.connections.feeder import STEP_BYTES, Feeder
 from dynafs.http.connections.outflow import Outflow
+from dynafs.http.request import Request
 from dynafs.objects.gateway import FileGateway
 
 
@@ -33,11 +34,11 @@ class LoadedBody(NamedTuple):
         """Whether it can be written at once, without leaving much in the transport."""
         return self.size_bytes <= STEP_BYTES or self.size_bytes <= self.client.room_bytes()
 
-    async def feed(self, take_turn: TakeTurn) -> bool:
+    async def feed(self, request: Request) -> bool:
         """Send it as the client takes it; return whether the client is still there."""
-        return await self.client.finish(0, partial(self._feed, take_turn))
+        return await self.client.finish(request, 0, partial(self._feed, request))
 
-    async def _feed(self, take_turn: TakeTurn) -> None:
+    async def _feed(self, request: Request) -> None:
         sent_bytes = self.client.offer(self.parts[0])
         if sent_bytes == self.size_bytes:
             return
@@ -48,4 +49,4 @@ class LoadedBody(NamedTuple):
             await feeder.send_loaded(self.parts)
             self.parts.clear()
             self.reservation.release()
-            await feeder.send(take_turn)
+            await feeder.send(partial(self.client.take_turn, request), request.recheck)

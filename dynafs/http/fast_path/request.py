@@ -137,11 +137,11 @@ class FastRequest(Request):
                 if body.fits:  # one write will leave little in the transport's buffer
                     is_connected = self.client.write(self.output, *body.parts)
                     if is_connected and self.client.writing_paused:
-                        is_sent = await body.client.finish(body.size_bytes, body.client.flush)
+                        is_sent = await body.client.finish(self, body.size_bytes, body.client.flush)
                     else:
                         is_sent = is_connected
                 elif self.client.write(self.output):
-                    is_sent = await body.feed(self.client.ticket.next_turn)
+                    is_sent = await body.feed(self)
             finally:
                 sent_bytes, cut = (body.size_bytes, "") if is_sent else body.client.shortfall()
                 self.delivery = Delivery(head.status, sent_bytes, cut)

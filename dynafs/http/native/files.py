@@ -20,6 +20,7 @@ from dynafs.core.wire.session_token import SessionToken
 from dynafs.errors import DynafsError, NotFound, RequestInvalid
 from dynafs.http.access.callers import Caller
 from dynafs.http.bodies import body_of
+from dynafs.http.connections.feeder import STEP_BYTES
 from dynafs.http.connections.pace import Pace
 from dynafs.http.download import Sender
 from dynafs.http.fast_path.ready import ReadyResponse
@@ -133,6 +134,11 @@ class FileRoutes:
         if len(versions) > 1 and stamp is None:
             return siblings_response(name, record, self._services.context_tokens.issue(name.key, record))
         version = versions[0] if stamp is None else _select_sibling(name, record, stamp)
+        if request.permit is None and version.size_bytes > STEP_BYTES:
+            # A grant has allowed the read, but a slow download has to be checked again while it lasts.
+            access = access_of(self._services, caller, request.client, request.headers)
+            await access.require(Action.GET_FILE, name.bucket, name.path, file=version)
+            request.permit = access.permit
         conditions = conditions_of(request.headers) if request.may_have_conditions else None
         if conditions is not None and request.method == "HEAD":
             conditions = conditions._replace(ranges=None)  # RFC 9110 section 14.2
