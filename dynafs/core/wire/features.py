@@ -14,8 +14,7 @@ To add a flag, follow `has_wire_10`:
 6. In `storage/directory.py`, add a format, and raise `DIRECTORY_FORMAT`.
 7. In `membership/ring_register.py`, raise the directory's format in `store_ring_state`.
 8. List the flag in `sim/majorities/reunion.py`, `tests/core/wire/test_ring.py`, `tests/core/ring/test_forks.py` and the
-docstring
-   of `ring/merge.py`.
+   docstring of `ring/merge.py`.
 
 Setting `has_wire_10` again is a signal. `catalog/bucket_quorums.py` announces changed quorums that way, and
 `catalog/bucket_writes.py` then drops all cached buckets. So `with_wire_10` must produce a new ring version even when

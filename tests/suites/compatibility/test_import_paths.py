@@ -38,7 +38,7 @@ def run(program, *arguments):
 
 
 def test_every_former_name_gives_the_present_module(tmp_path):
-    old = release("0f8a1b52", tmp_path)
+    old = release("c141c994", tmp_path)
     names = [".".join(path.relative_to(old).with_suffix("").parts) for path in sorted(old.glob("dynafs/**/*.py"))]
     run(ALL_MODULES, *(name.removesuffix(".__init__") for name in names if not name.startswith("dynafs.sim.")))
 
