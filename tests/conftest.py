@@ -67,8 +67,6 @@ __all__ = [
     "add_machine", "aws_profiles", "box", "free_port", "garage", "garage_server", "minio", "minio_server", "posix_box",
 ]  # fmt: skip
 
-#: Of each property.
-EXAMPLES, EVERYDAY_EXAMPLES = 100, 25
 #: The beginnings of the paths of the modules that `--changed` adds.
 CHANGED = pytest.StashKey[tuple[str, ...]]()
 
@@ -119,7 +117,7 @@ def pytest_configure(config: pytest.Config) -> None:
         deadline=None,
         print_blob=True,
         suppress_health_check=[hypothesis.HealthCheck.too_slow],
-        max_examples=EVERYDAY_EXAMPLES if is_everyday_run(config) else EXAMPLES,
+        max_examples=tiers.EVERYDAY_EXAMPLES if is_everyday_run(config) else tiers.EXAMPLES,
     )
     hypothesis_settings.load_profile("dynafs")
 

@@ -8,6 +8,8 @@ from tests.support.durations import SHARED, recorded
 #: Seconds of one core, for the whole of each tier. CI has 32 minutes on two cores, less 90 s to install and to lint.
 #: A first everyday run has 4 minutes, of which the installation, mypy and the collection of tests take two.
 EVERYDAY_BUDGET_S, ALL_BUDGET_S = 200.0, 3660.0
+#: Of each property.
+EXAMPLES, EVERYDAY_EXAMPLES = 100, 25
 #: What a test without a record counts as.
 UNRECORDED_S = 2.0
 #: --skip-long leaves out the tests that are recorded with this much, about a hundred with a fifth of all time.

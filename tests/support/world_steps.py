@@ -41,3 +41,8 @@ async def run_job(job):
     job.run_now()
     await asyncio.sleep(5)
     job.pause()
+
+
+async def expired_references(collector, first_checks_s):
+    """Run a collector's check of {reference: time of its first check}, without the scan that would follow."""
+    return await collector._checks.check(first_checks_s, may_expire=True)

@@ -10,7 +10,7 @@ import pytest
 
 from dynafs.core.wire.segments import chunk_id_of
 from tests.support.versioned_world import name_of, run_with_bucket
-from tests.support.world_steps import record_of
+from tests.support.world_steps import expired_references, record_of
 
 pytestmark = pytest.mark.everyday
 
@@ -32,7 +32,7 @@ def test_released_reference_expires_only_if_no_owner_or_fallback_holds_its_versi
                 await world.nodes[name].store.put_record(KEY, record if name in holders else b"")
             await node.store.release_reference(chunk_id, node.store.reference_of(chunk_id).upload_id)
             reference = node.store.reference_of(chunk_id)
-            expired = await collector._checks.check({reference: first_check_s}, may_expire=True)
+            expired = await expired_references(collector, {reference: first_check_s})
             assert expired == ([] if holders else [reference]), holders
 
     run_with_bucket(check, nodes=4)
