@@ -25,8 +25,8 @@ from dynafs.core.wire.handshake import VERSIONS_APART_MAX, WIRE_VERSION
 _CHECK_OF_0_1_0 = """
 import json, os, pathlib, sys
 from dynafs import __version__, config
-from dynafs.local.storage.directory import DIRECTORY_FORMAT
-from dynafs.core.wire.handshake import WIRE_VERSION
+from dynafs.storage.directory import DIRECTORY_FORMAT
+from dynafs.wire.handshake import WIRE_VERSION
 assert __version__ == "0.1.0"
 found = {"version": __version__, "wire_version": WIRE_VERSION, "warnings": ["0.1.0 cannot test its peer connections"]}
 try:
