@@ -40,7 +40,7 @@ MACHINE_FILE = "machine.json"
 PROBE_FILE = "probe"
 HOST_FILE = "host.json"
 LOGIN_FILE = "login"
-_ADVICE_BY_FILE = {
+_FILE_ADVICE = {
     KEPT_FILE: advice.settings_advice,
     SECRET_FILE: advice.secret_advice,
     TOKEN_FILE: advice.token_advice,
@@ -106,7 +106,7 @@ class ManagedDirectory:
 
     def advice_for(self, name: str) -> str:
         """Return the steps that replace a missing or damaged file without a backup."""
-        return _ADVICE_BY_FILE.get(name, advice.removal_advice)(self.path.absolute() / name)
+        return _FILE_ADVICE.get(name, advice.removal_advice)(self.path.absolute() / name)
 
     def write_json(self, name: str, value: object) -> None:
         """Replace a JSON file; see `write`."""
