@@ -89,7 +89,7 @@ def test_product_code_that_reaches_for_the_real_world_is_named(leak: str) -> Non
     code = compile(leak, "dynafs/cluster/coordinator/planted.py", "eval")
     with guard.isolated():
         time.monotonic()
-        with pytest.raises(SimulationLeak, match=r"dynafs\.coordinator\.planted used"):
+        with pytest.raises(SimulationLeak, match=r"dynafs\.cluster\.coordinator\.planted used"):
             eval(code, {**names, "__name__": "dynafs.cluster.coordinator.planted"})
     eval(code, {**names, "__name__": "dynafs.cluster.coordinator.planted"})
 
