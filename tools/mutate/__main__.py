@@ -9,7 +9,8 @@ from pathlib import Path
 
 from tools import mutate
 from tools.environment import BIN, LOCK_FILE, PYTHON, ROOT
-from tools.mutate.workspace import update
+from tools.mutate.sources import is_selected
+from tools.mutate.workspace import functions_of, update, workspace_of
 
 #: Installed at the first run, so that CI and other developers do without it.
 MUTMUT = "mutmut==3.10.0"
@@ -49,6 +50,12 @@ def nearest_tests(package: Path) -> str:
     return next(str(one) for one in (mirror, *mirror.parents) if (ROOT / one).is_dir())
 
 
+def unmatched_patterns(package: Path, patterns: list[str]) -> list[str]:
+    """Return the patterns that select no function of a package."""
+    names = [name for functions in functions_of(package).values() for name in functions]
+    return [pattern for pattern in patterns if not any(is_selected(name, [pattern]) for name in names)]
+
+
 def results(workspace: Path) -> dict[str, str]:
     """Return {mutant: its outcome so far}."""
     listed = subprocess.check_output([BIN / "mutmut", "results", "--all", "true"], cwd=workspace, text=True)
@@ -79,21 +86,26 @@ def main() -> None:
     parser.add_argument("package", type=find_package, help="such as quorum or core/access")
     parser.add_argument("--survivors", action="store_true", help="run only the mutants that have survived")
     parser.add_argument("--tests", nargs="+", type=find_tests, metavar="PATH", help="default: the package's own tests")
+    parser.add_argument("--only", nargs="+", default=[], metavar="NAME", help="modules, classes or functions; * works")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="mutants at once; default: one for each core")
     options = parser.parse_args()
     if options.jobs < 1:
         parser.error("--jobs must be at least 1")
+    if unmatched := unmatched_patterns(options.package, options.only):
+        parser.error(f"{options.package} has no function for {unmatched[0]!r}; write module.Class.method, or its start")
 
     install = ["pip", "install", "--quiet", "--python", PYTHON, "--constraints", str(LOCK_FILE), MUTMUT]
     subprocess.run([PYTHON, "-m", "uv", *install], check=True)
-    workspace = ROOT / "build/mutate" / ".".join(options.package.parts)
-    update(workspace, options.package, options.tests or [nearest_tests(options.package)])
+    workspace = workspace_of(options.package, options.only)
+    update(workspace, options.package, options.tests or [nearest_tests(options.package)], options.only)
     names = survivors(results(workspace)) if options.survivors else []
     if options.survivors and not names:
         sys.exit("No survivor is recorded. Run without --survivors to test the mutants that have no result.")
     # Nodes and commands that the tests start must import the mutants too.
     environment = {**os.environ, "PYTHONPATH": str(workspace / "mutants")}
-    run = [str(BIN / "mutmut"), "run", "--max-children", str(options.jobs), *names]
+    # Each of mutmut's phases would compile the whole product again.
+    environment.pop("PYTHONDONTWRITEBYTECODE", None)
+    run = [PYTHON, "-P", str(ROOT / "tools/mutate/runner.py"), "run", "--max-children", str(options.jobs), *names]
     subprocess.run(run, cwd=workspace, env=environment, check=True)
     report(workspace)
 

@@ -3,6 +3,8 @@
 import ast
 import re
 from collections import Counter
+from collections.abc import Callable, Sequence
+from fnmatch import fnmatchcase
 
 #: A string with two words in a row is text for people. Codes, names of fields and formats have none.
 TEXT = re.compile(r"[A-Za-z][,:;]? [a-z]{2}")
@@ -11,26 +13,48 @@ TEXT_MARK = "# text for people"
 SKIPPED_LINES = (TEXT_MARK, r"\b_?log\.(debug|info|warning|error|exception)\(")
 #: mutmut skips a function with any other decorator.
 SUPPORTED_DECORATORS = {"classmethod", "staticmethod"}
+SKIP_DECORATOR = "lambda skipped: skipped"
 
 
-def prepared(source: str) -> str:
-    """Return a module that behaves like this one, in the form that mutmut needs."""
+def is_selected(name: str, patterns: Sequence[str]) -> bool:
+    """Return whether a pattern matches a name such as `module.Class.method`, or its class or module."""
+    return any(fnmatchcase(name, pattern) or fnmatchcase(name, f"{pattern}.*") for pattern in patterns)
+
+
+def function_names(source: str) -> list[str]:
+    """Return the names of a module's functions, and those of its methods as `Class.method`."""
+    return [
+        prefix + node.name
+        for prefix, scope in _scopes(ast.parse(source))
+        for node in scope.body
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
+    ]
+
+
+def prepared(source: str, is_wanted: Callable[[str], bool] = lambda _: True) -> str:
+    """Return a module that behaves like this one, in the form that mutmut needs to mutate the wanted functions."""
     module = ast.parse(source)
-    classes = [node for node in module.body if isinstance(node, ast.ClassDef)]
-    for one in classes:
-        one.body = _without_decorators(one.body)
-    module.body = _without_decorators(module.body)
+    for prefix, scope in _scopes(module):
+        scope.body = _with_mutable_functions(scope.body, prefix, is_wanted)
     return ast.unparse(_TextMarker().visit(module)) + "\n"
 
 
-def _without_decorators(body: list[ast.stmt]) -> list[ast.stmt]:
-    """Replace each `@decorator` by `name = decorator(name)` below the function."""
+def _scopes(module: ast.Module) -> list[tuple[str, ast.Module | ast.ClassDef]]:
+    classes = [(f"{node.name}.", node) for node in module.body if isinstance(node, ast.ClassDef)]
+    return [*classes, ("", module)]
+
+
+def _with_mutable_functions(body: list[ast.stmt], prefix: str, is_wanted: Callable[[str], bool]) -> list[ast.stmt]:
+    """Replace each `@decorator` of a wanted function by `name = decorator(name)` below it, and decorate the others."""
     definitions = Counter(node.name for node in body if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef))
     rewritten = []
     for node in body:
         rewritten.append(node)
         # mutmut tells functions apart by name, which overloads and a property with a setter share.
         if not isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) or definitions[node.name] > 1:
+            continue
+        if not is_wanted(prefix + node.name):
+            node.decorator_list.insert(0, ast.parse(SKIP_DECORATOR, mode="eval").body)
             continue
         decorators = [ast.unparse(one) for one in node.decorator_list]
         if SUPPORTED_DECORATORS.issuperset(decorators):

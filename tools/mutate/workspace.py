@@ -3,6 +3,7 @@
 It holds the settings and the prepared package. Its subfolder `mutants` is a whole checkout, in which the tests run.
 """
 
+import hashlib
 import json
 import shutil
 import subprocess
@@ -10,7 +11,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from tools.environment import ROOT
-from tools.mutate.sources import SKIPPED_LINES, prepared
+from tools.mutate.sources import SKIPPED_LINES, function_names, is_selected, prepared
 
 PYTEST_ARGUMENTS = (
     *("-m", "everyday"),
@@ -27,13 +28,32 @@ PYTEST_ARGUMENTS = (
 )
 
 
-def update(workspace: Path, package: Path, tests: Sequence[str]) -> None:
+def workspace_of(package: Path, only: Sequence[str]) -> Path:
+    """Return the folder of one selection of functions, since mutmut learns only once which tests reach them."""
+    name = ".".join(package.parts)
+    if only:
+        name += "-" + hashlib.sha256(" ".join(sorted(only)).encode()).hexdigest()[:8]
+    return ROOT / "build/mutate" / name
+
+
+def functions_of(package: Path) -> dict[Path, list[str]]:
+    """Return {module of a package: its functions, as `module.Class.method`}."""
+    modules = (path.relative_to(ROOT) for path in (ROOT / package).rglob("*.py"))
+    return {
+        module: [_prefix_of(module, package) + name for name in function_names((ROOT / module).read_text())]
+        for module in modules
+    }
+
+
+def update(workspace: Path, package: Path, tests: Sequence[str], only: Sequence[str]) -> None:
     """Bring the workspace up to date with the checkout. `package` and `tests` are relative to the checkout."""
     files = _checkout_files()
     _remove_deleted(workspace, files)
+    patterns = only or ["*"]
+    functions = functions_of(package)
     for name in files:
-        if name.is_relative_to(package) and name.suffix == ".py":
-            _write_if_changed(workspace / name, prepared((ROOT / name).read_text()))
+        if any(is_selected(function, patterns) for function in functions.get(name, ())):
+            _write_if_changed(workspace / name, _prepared(name, package, patterns))
         else:
             _copy_if_changed(ROOT / name, workspace / "mutants" / name)
     settings = {
@@ -45,6 +65,8 @@ def update(workspace: Path, package: Path, tests: Sequence[str]) -> None:
         "process_isolation": "forkserver",
         "use_git_change_detection": False,
         "track_dependencies": False,
+        # An endless loop costs this many times the duration of its tests, plus one second.
+        "timeout_multiplier": 6.0,
     }
     # mutmut looks here for changes to the tests.
     for name in files:
@@ -53,6 +75,15 @@ def update(workspace: Path, package: Path, tests: Sequence[str]) -> None:
     section = "".join(f"{key} = {json.dumps(value)}\n" for key, value in settings.items())
     project = (ROOT / "pyproject.toml").read_text()
     _write_if_changed(workspace / "pyproject.toml", f"{project}\n[tool.mutmut]\n{section}")
+
+
+def _prefix_of(module: Path, package: Path) -> str:
+    return ".".join(module.relative_to(package).with_suffix("").parts) + "."
+
+
+def _prepared(module: Path, package: Path, patterns: Sequence[str]) -> str:
+    prefix = _prefix_of(module, package)
+    return prepared((ROOT / module).read_text(), lambda name: is_selected(prefix + name, patterns))
 
 
 def _checkout_files() -> set[Path]:

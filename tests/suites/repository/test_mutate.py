@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from tools.mutate.__main__ import find_package, nearest_tests
-from tools.mutate.sources import TEXT_MARK, prepared
+from tools.mutate.__main__ import find_package, nearest_tests, unmatched_patterns
+from tools.mutate.sources import SKIP_DECORATOR, TEXT_MARK, prepared
 
 SOURCE = '''
 from functools import lru_cache
@@ -31,6 +31,19 @@ def test_prepared_module_works_without_decorators_and_caches_and_only_its_text_i
     assert names["fresh"]() is not names["fresh"]()
     assert "@" not in source
     assert [line for line in source.splitlines() if TEXT_MARK in line] == [f"f'use at most {{2 + 3}}'  {TEXT_MARK}"]
+
+
+def test_function_that_is_not_wanted_gets_a_decorator_for_which_mutmut_skips_it():
+    source = prepared(SOURCE, lambda name: name == "fresh")
+    names = {}
+    exec(source, names)
+    assert names["Box"]().refusal == ("too_large", "use at most 5")
+    assert [line.strip() for line in source.splitlines() if "@" in line] == [f"@{SKIP_DECORATOR}", "@property"]
+
+
+def test_only_takes_modules_classes_and_functions_and_reports_a_typo():
+    patterns = ["read", "read.ReadFold", "*.verdict", "rea", "read.WriteFold"]
+    assert unmatched_patterns(Path("dynafs/core/quorum"), patterns) == ["rea", "read.WriteFold"]
 
 
 @pytest.mark.parametrize("name", ["quorum", "core/quorum", "dynafs/core/quorum/", "dynafs.core.quorum"])
