@@ -2,6 +2,8 @@
 
 import random
 
+import pytest
+
 from dynafs.cluster.replica.digests import CACHE_SIZE_BYTES_MAX, RECORD_SIZE_BYTES_MAX, RecordDigests
 from dynafs.core.wire.records import record_digest
 
@@ -16,6 +18,7 @@ def test_digest_always_matches_the_current_bytes(rng: random.Random) -> None:
         assert digests.of(key, held.get(key, b"")) == record_digest(held.get(key, b""))
 
 
+@pytest.mark.everyday
 def test_cache_size_is_bounded() -> None:
     """With many records, and with records that are too large for the cache."""
     digests = RecordDigests()
