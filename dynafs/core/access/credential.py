@@ -1,7 +1,6 @@
 """Credentials: what the Authorization header of a request presents (RFC 6750, RFC 7617)."""
 
 import base64
-import binascii
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -39,6 +38,6 @@ def read_credential(authorization: str) -> Credential | None:
         return None
     try:
         user, colon, password = base64.b64decode(value, validate=True).decode().partition(":")
-    except (binascii.Error, UnicodeDecodeError):
+    except ValueError:  # not ASCII, not Base64, or not UTF-8
         return None
     return Credential("" if user == "token" else user, password) if colon else None

@@ -49,6 +49,7 @@ def test_basic_credential_must_be_strict_base64_of_utf_8():
     assert read_credential(f"BASIC {valid}") == Credential("app", "secret")
     assert read_credential(f"Digest {valid}") is None
     assert read_credential(f"Basic !{valid}") is None
+    assert read_credential(f"Basic ä{valid}") is None
     assert read_credential("Basic " + b64encode(b"app:\xff").decode()) is None
 
 
