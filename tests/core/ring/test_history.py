@@ -4,9 +4,10 @@ import pytest
 
 from dynafs.core.ring import Member, place
 from dynafs.core.ring.change import Change
-from dynafs.core.ring.history import PASTS_MAX, Past, extended
+from dynafs.core.ring.history import PASTS_MAX, Past, differences, extended
 from dynafs.core.ring.plan import make_plan
 from dynafs.core.ring.transition import RingState
+from tests.support.rings import ring_of
 
 pytestmark = pytest.mark.everyday
 
@@ -57,3 +58,53 @@ def test_history_is_bounded() -> None:
         history = extended(history, before, state, weight)
     assert len(history) == PASTS_MAX
     assert history[-1].epoch == state.ring.epoch
+
+
+def test_change_stays_open_until_its_last_step():
+    one = moving(FOUNDED, Change("leave", "n4"))
+    history = extended((), FOUNDED, one, 1)
+    assert (
+        history
+        == extended(history, one, one.advanced(), 2)
+        == (Past(1, "founded"), Past(2, "moving", ("n4 left",), 1, 0))
+    )
+
+
+def test_change_is_compared_with_the_ring_that_it_started_from():
+    later = moving(moving(FOUNDED, Change("join", "n5")).advanced().advanced(), Change("leave", "n4"))
+    assert extended((), FOUNDED, later, 1)[-1].changes == ("n4 left",)
+
+
+def test_missed_cancellation_is_noticed_by_the_next_change():
+    one = moving(FOUNDED, Change("leave", "n4"))
+    history = extended(extended((), FOUNDED, one, 1), one, moving(one.cancelled(), Change("leave", "n3")), 2)
+    assert history[1:] == (Past(2, "cancelled", ("n4 left",), 1, 2), Past(3, "moving", ("n3 left",), 2, 0))
+
+
+PLAIN = ring_of("ab cd")
+CODED, CONVERTING = (ring_of("ab cd", "aabbcc bbccdd", code=code) for code in ("4+2", ""))
+WITHOUT_A = ring_of("cb cd", vacated="a")
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "texts"),
+    [
+        (PLAIN, WITHOUT_A, ("data of a rebuilt on the others",)),
+        (WITHOUT_A, WITHOUT_A, ()),
+        (WITHOUT_A, PLAIN, ("a returned",)),
+        (WITHOUT_A, ring_of("cb cd"), ("a left",)),
+        (PLAIN, ring_of("abc bcd"), ("copies from 2 to 3",)),
+        (PLAIN, CODED, ("code 4+2",)),
+        (CODED, CONVERTING, ("code off",)),
+        (CONVERTING, PLAIN, ("all fragments converted to copies",)),
+    ],
+)
+def test_differences_include_healing_replicas_and_the_code(before, after, texts):
+    assert differences(before, after) == texts
+
+
+def test_entry_knows_who_came_and_went_and_whether_this_node_watched():
+    changes = ("a joined", "b left", "c returned", "zone of d from right to left")
+    assert Past(2, "reached", changes).leavers == {"b"}
+    assert [node for node in "abcd" if Past(2, "reached", changes, 1, 2).was_followed_for(node)] == ["a", "b"]
+    assert not Past(2, "reached", changes, 2, 2).was_followed_for("a")

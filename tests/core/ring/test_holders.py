@@ -14,8 +14,6 @@ from dynafs.core.ring.view import RingView
 from dynafs.core.wire.ring import decode_ring_state, encode_ring_state
 from dynafs.errors import ChangeRefused, RequestInvalid
 
-pytestmark = pytest.mark.everyday
-
 ON, OFF = Change("code", "", code="4+2"), Change("code", "", code="off")
 PARTITIONS = 128
 
@@ -49,6 +47,7 @@ def moved_slots(before, later):
     return sum(old != new for row in rows for old, new in zip(*row, strict=True))
 
 
+@pytest.mark.everyday
 @pytest.mark.parametrize("nodes_per_disk", [1, 2])
 @pytest.mark.parametrize(
     ("disks", "per_machine", "per_disk"),
@@ -60,6 +59,7 @@ def test_slots_are_spread_and_balanced(disks, per_machine, per_disk, nodes_per_d
     assert all(abs(ring.slot_loads[node] - 6 * PARTITIONS / len(ring.members)) <= 2 for node in ring.zones)
 
 
+@pytest.mark.everyday
 @pytest.mark.parametrize("disks", [(1, 1, 1), (1,) * 4, (2, 2, 2), (1,) * 7])
 def test_join_moves_slots_only_to_the_newcomer(disks):
     state = after(founded(*disks), ON)
@@ -80,6 +80,7 @@ def test_random_changes_keep_two_slots_per_zone_and_switching_the_code_moves_not
         assert decode_ring_state(encode_ring_state(state)) == state
 
 
+@pytest.mark.everyday
 def test_switch_waits_for_every_new_holder():
     state = moving(after(founded(2, 2, 2), ON), Change("join", "new", zone="new"))
     done = {(partition, node) for node in state.nodes for partition in state.pulls(node)}
@@ -87,6 +88,7 @@ def test_switch_waits_for_every_new_holder():
     assert not state.is_pulled(done - {(state.fills("new")[0], "new")}, 2)
 
 
+@pytest.mark.everyday
 def test_nothing_is_coded_while_the_change_can_be_cancelled():
     state = moving(founded(1, 1, 1), ON)
     assert not RingView(state).is_coding
@@ -94,6 +96,7 @@ def test_nothing_is_coded_while_the_change_can_be_cancelled():
     assert RingView(state.advanced().advanced()).is_coding
 
 
+@pytest.mark.everyday
 def test_refusals_name_their_cause():
     coded = after(founded(1, 1, 1, nodes_per_disk=2), ON)
     coded = after(coded, Change("leave", "m2-01"))
@@ -110,6 +113,7 @@ def test_refusals_name_their_cause():
             state.staging(change)
 
 
+@pytest.mark.everyday
 def test_recovery_into_two_zones_keeps_the_code_and_the_slots_of_survivors():
     state = after(founded(2, 2, 5), ON)
     survivors = [node for node in state.nodes if not node.startswith("m2")]
@@ -118,6 +122,7 @@ def test_recovery_into_two_zones_keeps_the_code_and_the_slots_of_survivors():
     assert most_slots(later.ring, later.ring.disks) == 2
 
 
+@pytest.mark.everyday
 @pytest.mark.parametrize("nodes_per_disk", [1, 2])
 @pytest.mark.parametrize(
     ("disks", "per_machine", "per_disk"),
@@ -129,6 +134,7 @@ def test_slots_are_spread_over_fewer_than_three_zones(disks, per_machine, per_di
     assert all(abs(ring.slot_loads[node] - 6 * PARTITIONS / len(ring.members)) <= 4 for node in ring.zones)
 
 
+@pytest.mark.everyday
 @pytest.mark.parametrize("zones", ["aaa", "aab"])
 def test_three_machines_in_fewer_zones_get_two_slots_each(zones):
     moves = [Change("zone", f"m{machine}-00", zone=zone) for machine, zone in enumerate(zones)]
@@ -136,6 +142,7 @@ def test_three_machines_in_fewer_zones_get_two_slots_each(zones):
     assert most_slots(ring, {one.node: one.machine for one in ring.members}) == 2
 
 
+@pytest.mark.everyday
 def test_fragments_spread_to_machines_that_join():
     state = after(founded(4), ON)
     for machine, per_machine in (("x", 3), ("y", 2)):

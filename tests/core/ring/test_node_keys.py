@@ -4,7 +4,7 @@ import pytest
 
 from dynafs.core.ring import Member, place
 from dynafs.core.ring.change import Change
-from dynafs.core.ring.node_keys import NO_KEY, NodeKeys
+from dynafs.core.ring.node_keys import NO_KEY, NodeKeys, fingerprint
 from dynafs.core.ring.transition import RingState
 from dynafs.core.wire.ring import decode_ring_state, encode_ring_state
 
@@ -52,3 +52,24 @@ def test_ring_change_pins_keys_and_keeps_them() -> None:
     assert expelled.keys == NodeKeys({"n1": A, "n2": NO_KEY, "n3": A, "n4": C}, frozenset([B]), b"salt")
     assert decode_ring_state(encode_ring_state(expelled)) == expelled
     assert decode_ring_state(encode_ring_state(state)) == state
+
+
+def test_fingerprint_is_the_first_half_of_the_sha_256():
+    assert (fingerprint(b"abc"), fingerprint(NO_KEY)) == ("ba7816bf8f01cfea414140de5dae2223", "none")
+
+
+def test_name_is_approved_expelled_or_unknown():
+    keys = NodeKeys({"n1": A, "n2": NO_KEY})
+    found = [(keys.is_approved(node), keys.is_expelled(node)) for node in ("n1", "n2", "n3")]
+    assert found == [(True, False), (False, True), (False, False)]
+
+
+def test_pinning_neither_replaces_a_key_nor_expels_or_readmits_a_node():
+    keys = NodeKeys({"n1": A, "n2": NO_KEY}).pinning({"n1": B, "n2": B, "n3": NO_KEY, "n4": C})
+    assert keys == NodeKeys({"n1": A, "n2": NO_KEY, "n4": C})
+
+
+def test_expulsion_bans_the_pinned_and_the_presented_key_until_one_is_trusted():
+    keys = NodeKeys({"n1": A}, frozenset([C]), b"old").expelling("n1", B, b"new")
+    assert keys == NodeKeys({"n1": NO_KEY}, frozenset([A, B, C]), b"new")
+    assert keys.trusting("n1", A) == NodeKeys({"n1": A}, frozenset([B, C]), b"new")

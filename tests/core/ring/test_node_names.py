@@ -13,8 +13,10 @@ from dynafs.core.ring.names import (
     checked_weight,
     excerpt,
     is_address,
+    is_host,
     is_label,
     is_node_name,
+    split_address,
 )
 from dynafs.errors import RequestInvalid
 
@@ -43,7 +45,7 @@ def test_names_that_no_zone_can_have(zone: str) -> None:
         checked_label(zone)
 
 
-@pytest.mark.parametrize("zone", ["default", "rack 1", "zürich/2", "x" * 64])
+@pytest.mark.parametrize("zone", ["a", "default", "rack 1", "zürich/2", "x" * 64])
 def test_names_that_a_zone_can_have(zone: str) -> None:
     assert checked_label(zone) == zone
 
@@ -90,3 +92,49 @@ def test_any_text_is_accepted_or_rejected_cleanly(text: str) -> None:
 def test_no_address_that_passes_makes_a_resolver_raise_something_else(address: str) -> None:
     if is_address(address):
         address.rpartition(":")[0].encode("idna")
+
+
+@pytest.mark.parametrize("weight", [0.001, 1.0, 1e6])
+def test_weights_may_lie_at_either_end_of_their_range(weight: float) -> None:
+    assert checked_weight(weight) == weight
+
+
+@pytest.mark.parametrize(
+    ("check", "value", "field"),
+    [
+        (checked_node, "", "node"),
+        (checked_label, "", "zone"),
+        (checked_address, "", "address"),
+        (checked_weight, 0, "weight"),
+    ],
+)
+def test_error_names_the_field_that_the_value_came_from(check, value, field):
+    for arguments, expected in (((), field), (("other",), "other")):
+        with pytest.raises(RequestInvalid) as caught:
+            check(value, *arguments)
+        assert caught.value.field == expected
+
+
+def test_host_has_at_most_253_characters_and_closes_its_bracket():
+    assert is_host("x." * 126 + "x")
+    assert not is_host("x." * 126 + "xx")
+    assert is_host("[::]")
+    assert not is_host("[::11")
+
+
+@pytest.mark.parametrize(
+    ("address", "parts"), [("n1:0", ("n1", 0)), ("X:00080", ("X", 80)), ("[::1]:65535", ("::1", 65535))]
+)
+def test_address_splits_into_a_host_without_brackets_and_a_port(address, parts):
+    assert split_address(address) == parts
+
+
+@pytest.mark.parametrize("address", [":80", "n1", "n1:x", "n1:000080", "n1:65536"])
+def test_address_without_a_host_or_a_port_does_not_split(address):
+    with pytest.raises(ValueError, match="is not HOST:PORT"):
+        split_address(address)
+
+
+def test_excerpt_ends_after_64_characters():
+    assert excerpt("x" * 64) == f"'{'x' * 64}'"
+    assert excerpt("x" * 65) == f"'{'x' * 64}…'"

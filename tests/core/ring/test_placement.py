@@ -8,8 +8,6 @@ from dynafs.core.ring import Member, Ring, place
 from dynafs.core.ring.shares import fair_shares, zone_copies_max
 from dynafs.errors import RingError, RingTooSmall
 
-pytestmark = pytest.mark.everyday
-
 TOLERANCE = 1.15
 TOLERANCE_FULL_ZONES = 3.0
 #: Shrinking a 200-node ring takes minutes without new insight, so the failing example is printed as found.
@@ -98,18 +96,21 @@ def test_place_after_leave_moves_little_more_than_the_old_share(
     assert moved(before, after) <= tolerance * least + 1
 
 
+@pytest.mark.everyday
 def test_place_equal_members_gives_equal_rings() -> None:
     """Equal members give equal owners for every partition, on any node."""
     members = tuple(Member(f"n{i}", "z") for i in range(7))
     assert place(members, 256, 3).digest == place(members, 256, 3).digest
 
 
+@pytest.mark.everyday
 def test_place_with_too_few_members_says_so() -> None:
     """Three copies on two nodes are rejected."""
     with pytest.raises(RingTooSmall):
         place((Member("a", "z"), Member("b", "z")), 64, 3)
 
 
+@pytest.mark.everyday
 @pytest.mark.parametrize(
     "members", [(Member("a", "z"), Member("a", "z"), Member("b", "z")), (Member("a", "z", 0), Member("b", "z"))]
 )
@@ -119,6 +120,7 @@ def test_place_with_impossible_members_says_so(members: tuple[Member, ...]) -> N
         place(members, 64, 2)
 
 
+@pytest.mark.everyday
 def test_preference_list_names_every_node_once_and_new_zones_first() -> None:
     """Fallbacks follow the owners, those in zones without an owner first."""
     ring = place(tuple(Member(f"n{i}", f"z{i % 4}") for i in range(8)), 64, 3)
@@ -129,6 +131,7 @@ def test_preference_list_names_every_node_once_and_new_zones_first() -> None:
         assert ring.zones[names[3]] not in {ring.zones[node] for node in names[:3]}
 
 
+@pytest.mark.everyday
 @pytest.mark.parametrize(
     ("zones", "weights", "owners"),
     [
