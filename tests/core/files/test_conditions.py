@@ -7,8 +7,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.core.files.conditions import Conditions, Validators, allows_range, names_etag, needs_contents, parse_date
+from dynafs.core.files.conditions import (
+    Conditions,
+    Validators,
+    allows_range,
+    names_etag,
+    needs_contents,
+    parse_date,
+    select_ranges,
+    unmarked,
+)
 from dynafs.errors import PreconditionFailed
+from tests.support.file_rules import refusal
 
 pytestmark = pytest.mark.everyday
 
@@ -159,3 +169,39 @@ def test_tags_may_hold_commas(items: list[tuple[bool, str]], etag: str, weak: bo
     """A list matches exactly the tags in it, whatever characters they contain."""
     header = " , ".join(f'{"W/" * is_weak}"{tag}"' for is_weak, tag in items)
     assert names_etag(header, etag, weak=weak) is any(tag == etag and (weak or not is_weak) for is_weak, tag in items)
+
+
+def test_failure_names_its_header_and_the_current_etag():
+    for field, conditions in {
+        "If-Match": Conditions(if_match='"nope"'),
+        "If-Unmodified-Since": Conditions(if_unmodified_since=BEFORE),
+    }.items():
+        expected = (PreconditionFailed, {"field": field, "etag": ETAG})
+        assert refusal(needs_contents, conditions, CURRENT, NOW_S) == expected
+
+
+def test_every_condition_understands_a_year_of_two_digits():
+    assert outcome(if_unmodified_since="Sunday, 06-Nov-94 08:49:36 GMT") == 412
+    assert outcome(if_modified_since="Sunday, 06-Nov-94 08:49:37 GMT") == 304
+    assert allows_range("Sunday, 06-Nov-94 08:49:37 GMT", CURRENT, NOW_S)
+
+
+def test_only_a_star_between_white_space_matches_every_etag():
+    assert names_etag(" \t* \t", ETAG, weak=False)
+    for header in ("**", "X*", "\n*", '"*"'):
+        assert not names_etag(header, ETAG, weak=True)
+
+
+def test_range_is_ignored_unless_if_range_holds():
+    for conditions, expected in [
+        (Conditions(), None),
+        (Conditions(ranges="bytes=-2"), [(8, 10)]),
+        (Conditions(ranges="bytes=-2", if_range=MODIFIED), [(8, 10)]),
+        (Conditions(ranges="bytes=-2", if_range='"nope"'), None),
+    ]:
+        assert select_ranges(conditions, CURRENT, 10, NOW_S) == expected
+
+
+def test_etag_from_s3_loses_only_the_mark_that_it_is_no_md5():
+    assert unmarked('"a-0", W/"b-0", "c-01", "d-10"') == '"a", W/"b", "c-01", "d-10"'
+    assert (unmarked(None), unmarked("")) == (None, "")

@@ -5,6 +5,8 @@ import sys
 
 import pytest
 
+from dynafs.core.files.content_type import guess_content_type
+
 pytestmark = pytest.mark.everyday
 
 COMMON = {
@@ -29,3 +31,23 @@ def test_common_types_need_no_table_on_the_machine():
     )
     printed = subprocess.check_output([sys.executable, "-c", program, *COMMON], text=True)
     assert printed.splitlines() == [*COMMON.values()]
+
+
+def test_type_follows_the_last_ending_of_the_name():
+    unknown = "application/octet-stream"
+    expected = {
+        **COMMON,
+        "a.zst": "application/zstd",
+        "a.log": "text/plain; charset=utf-8",
+        "a.b/c.d/e.f.png": "image/png",
+        "X.png": "image/png",
+        ".hidden.png": "image/png",
+        "page.html.gz": "application/gzip",
+        "a.tgz": "application/gzip",
+        "a.no-such-ending": unknown,
+        "png": unknown,
+        "a.png/b": unknown,
+        "a/b/.png": unknown,
+        "..png": unknown,
+    }
+    assert {path: guess_content_type(path) for path in expected} == expected

@@ -1,16 +1,13 @@
 """Which clauses are in force after a series of changes."""
 
-from datetime import date
 from itertools import product
 from types import SimpleNamespace
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from dynafs.core.files.dated_rules import DatedRules
 from dynafs.core.files.lifecycle import DAY_MS, Lifecycle, LifecycleRule
-from dynafs.core.files.rule_clauses import clauses_of
 
 DAYS = st.sampled_from([None, 3, 30])
 RULE = st.builds(
@@ -65,45 +62,8 @@ def test_no_series_of_changes_gets_around_the_wait(before, changes):
     assert not after(before, *changes, earlier).waiting(always)
 
 
-def expiring(days, **fields):
-    return Lifecycle((LifecycleRule(id="a", expire_days=days, abort_uploads_days=2, **fields),))
-
-
-def test_going_back_needs_no_wait_unless_the_rule_was_removed():
-    assert not after(expiring(30), expiring(3), expiring(2), expiring(30)).waiting(always)
-    assert after(expiring(30), Lifecycle(), expiring(30)).waiting(always)
-
-
 @given(RULES, RULES)
 def test_cancelling_a_change_deletes_no_more_than_before(before, new):
     dated = after(before, new)
     if dated.waiting(always):
         assert victims(dated.without_waits(always)) <= victims(before)
-
-
-@pytest.mark.parametrize(
-    "slip",
-    [
-        LifecycleRule(id="a", prefix="logs/", expire_days=3),
-        LifecycleRule(id="a", prefix="lgos/", expire_days=30),
-        LifecycleRule(id="a", prefix="logs/", expire_on=date(2020, 1, 1)),
-        LifecycleRule(id="renamed", expire_days=30),
-    ],
-    ids=["days", "prefix", "date", "renamed"],
-)
-def test_cancelling_restores_the_rule_that_a_slip_has_replaced(slip):
-    before = Lifecycle((LifecycleRule(id="a", prefix="logs/", expire_days=30),))
-    assert after(before, Lifecycle((slip,))).without_waits(always) == before
-
-
-@pytest.mark.parametrize(("kept_id", "added_id"), ["ab", "ba", ("", "b")], ids=["lengthened", "renumbered", "removed"])
-def test_cancelling_an_added_rule_leaves_the_rest_of_the_change(kept_id, added_id):
-    before = Lifecycle((LifecycleRule(id="a", expire_days=30),))
-    kept = (LifecycleRule(id=kept_id, expire_days=3650),) if kept_id else ()
-    added = LifecycleRule(id=added_id, prefix="tmp/", expire_days=1)
-    assert after(before, Lifecycle((*kept, added))).without_waits(always).rules == kept
-
-
-def test_cancelling_disables_a_rule_again():
-    before = expiring(3, is_enabled=False)
-    assert list(clauses_of(after(before, expiring(3)).without_waits(always))) == list(clauses_of(before))

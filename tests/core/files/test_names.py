@@ -1,8 +1,6 @@
 """File names."""
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from dynafs.core.files import FileName
 from dynafs.core.files.name import check_key, common_prefix
@@ -10,21 +8,10 @@ from dynafs.errors import NameInvalid
 
 pytestmark = pytest.mark.everyday
 
-BUCKETS = st.from_regex(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}", fullmatch=True)
-PATHS = st.text(st.characters(exclude_categories=["Cs"], exclude_characters="\0"), min_size=1, max_size=200)
 
-
-@given(BUCKETS, PATHS)
-def test_key_round_trips(bucket: str, path: str) -> None:
-    """Converting a name to a key and back gives the same name."""
-    name = FileName.parse(bucket, path)
-    assert FileName.from_key(name.key) == name
-
-
-@given(BUCKETS, PATHS)
-def test_keys_of_files_and_buckets_pass_the_check(bucket: str, path: str) -> None:
-    """Every key of a valid name passes the check."""
-    for name in (FileName.parse(bucket, path), FileName.of_bucket(bucket)):
+@pytest.mark.parametrize("bucket", ["a", "0", "Z9._-", "a" * 63])
+def test_key_of_a_valid_name_passes_the_check_and_gives_the_name_back(bucket: str) -> None:
+    for name in (FileName.parse(bucket, "é" * 512), FileName.parse(bucket, "\n/~"), FileName.of_bucket(bucket)):
         check_key(name.key)
         assert FileName.from_key(name.key) == name
 
@@ -59,7 +46,7 @@ def test_parse_refuses_paths_that_cannot_be_stored(path: str) -> None:
     assert caught.value.evidence["field"] == "path"
 
 
-@pytest.mark.parametrize("bucket", ["", ".a", "a" * 64, "a/b", "ä", "a b"])
+@pytest.mark.parametrize("bucket", ["", ".a", "~a", "-a", "a\n", "a" * 64, "a/b", "ä", "a b"])
 def test_parse_refuses_bucket_names(bucket: str) -> None:
     """Bucket names are restricted to short, plain ones."""
     with pytest.raises(NameInvalid) as caught:

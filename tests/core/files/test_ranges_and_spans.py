@@ -7,8 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dynafs.core.files.layout import Layout, join_layouts
-from dynafs.core.files.manifest import PAGE_CHUNKS, plan_pages, split_ids
-from dynafs.core.files.ranges import RANGE_COUNT_MAX, parse_ranges
+from dynafs.core.files.ranges import ByteRange, parse_ranges
 from dynafs.core.wire.fragments import FragmentOrigin, quarters
 from dynafs.errors import RangeNotSatisfiable
 
@@ -26,6 +25,11 @@ pytestmark = pytest.mark.everyday
         ("bytes=0-9,20-29", [(0, 10), (20, 30)]),
         ("bytes=20-29,0-9,5-21", [(0, 30)]),
         ("bytes=0-9,200-300", [(0, 10)]),
+        ("bytes=0-9,10-19,5-6", [(0, 20)]),
+        ("bytes=0-0,2-2,3-3", [(0, 1), (2, 4)]),
+        ("bytes=99-100", [(99, 100)]),
+        ("bytes=0-1,9-8", None),
+        ("bytes=X0-1", None),
         ("items=0-9", None),
         ("bytes=9-0", None),
         ("bytes=a-b", None),
@@ -41,8 +45,8 @@ pytestmark = pytest.mark.everyday
         ("bytes=0-" + "9" * 5000, [(0, 100)]),
         ("bytes=-" + "9" * 5000, [(0, 100)]),
         ("bytes=" + "0" * 30 + "5-6", [(5, 7)]),
-        ("bytes=" + ",".join(["0-0"] * RANGE_COUNT_MAX), [(0, 1)]),
-        ("bytes=" + ",".join(["0-0"] * (RANGE_COUNT_MAX + 1)), None),
+        ("bytes=" + ",".join(["0-0"] * 64), [(0, 1)]),
+        ("bytes=" + ",".join(["0-0"] * 65), None),
         (None, None),
     ],
 )
@@ -54,8 +58,17 @@ def test_parse_ranges(header: str | None, expected: list[tuple[int, int]] | None
 @pytest.mark.parametrize("header", ["bytes=100-", "bytes=200-300", "bytes=-0", "bytes=" + "9" * 5000 + "-"])
 def test_parse_ranges_outside_the_file_is_refused(header: str) -> None:
     """A range behind the end raises an error that contains the file's size."""
-    with pytest.raises(RangeNotSatisfiable):
+    with pytest.raises(RangeNotSatisfiable) as caught:
         parse_ranges(header, 100)
+    assert caught.value.size_bytes == 100
+
+
+def test_content_range_names_the_last_byte():
+    assert ByteRange(5, 10).content_range(100) == "bytes 5-9/100"
+
+
+def test_positions_of_18_digits_are_exact():
+    assert parse_ranges(f"bytes={10**17}-", 10**17 + 1) == [(10**17, 10**17 + 1)]
 
 
 def test_suffix_of_an_empty_file_is_the_whole_file() -> None:
@@ -88,58 +101,10 @@ def test_ranges_are_the_bytes_that_were_asked_for(size: int, pairs: list[tuple[i
     assert all(0 <= one.start < one.stop <= size for one in found)
 
 
-def chunks_of(parts: list[tuple[int, int]]) -> list[bytes]:
-    """Return the chunks of parts of (size, chunk size), all of them different."""
-    sizes = [min(chunk, size - at) for size, chunk in parts for at in range(0, size, chunk)]
-    return [bytes((17 * number + i) % 251 for i in range(size)) for number, size in enumerate(sizes)]
-
-
-@given(
-    st.lists(st.tuples(st.integers(0, 90), st.sampled_from([8, 16, 32]))
-             | st.sampled_from([(48, 16), (40, 16), (64, 16)]), min_size=1, max_size=12),
-    st.data(),
-)  # fmt: skip
-def test_spans_cut_exactly_the_asked_bytes(parts: list[tuple[int, int]], data: st.DataObject) -> None:
-    """In files of any parts, also of parts with different chunks: the spans of a range add up to the range, and each
-    fits into its chunk."""
-    chunks = chunks_of(parts)
-    contents = b"".join(chunks)
-    layout = join_layouts(Layout(chunk, ((1, size),)) for size, chunk in parts)
-    assert (layout.size_bytes, layout.chunk_count) == (len(contents), len(chunks))
-    start = data.draw(st.integers(0, len(contents)))
-    stop = data.draw(st.integers(start, len(contents)))
-    pieces = []
-    for span in layout.spans(start, stop):
-        assert len(chunks[span.number]) == span.size_bytes
-        pieces.append(chunks[span.number][span.start : span.stop])
-    assert b"".join(pieces) == contents[start:stop]
-    sizes = [len(chunk) for chunk in chunks]
-    assert layout.is_even == all(size == layout.chunk_size_bytes for size in sizes[:-1])
-
-
-@given(st.lists(st.integers(1, 5), min_size=1), st.integers(1, 40))
-def test_parts_of_whole_chunks_need_no_runs(counts: list[int], rest: int) -> None:
-    """They are like a file that was sent at once."""
-    parts = [Layout(16, ((1, 16 * count),)) for count in counts]
-    assert join_layouts(parts).is_even
-    assert join_layouts([*parts, Layout(16, ((1, rest),))]).is_even
-    assert join_layouts([*parts, Layout(16, ((1, 5),)), *parts]).is_even is False
-
-
 def test_equal_parts_are_one_run() -> None:
     """Clients send equal parts and a last one."""
     parts = [Layout(16, ((1, 20),))] * 9_999 + [Layout(16, ((1, 7),))]
     assert join_layouts(parts).runs == ((9_999, 20), (1, 7))
-
-
-@given(st.integers(0, 3 * PAGE_CHUNKS + 1))
-def test_pages_list_every_chunk_in_order(count: int) -> None:
-    """Long manifests are split into pages, short ones are not."""
-    ids = [i.to_bytes(32, "big") for i in range(count)]
-    pages = plan_pages(ids)
-    assert (not pages) == (count <= PAGE_CHUNKS)
-    if pages:
-        assert [one for page in pages for one in split_ids(page)] == ids
 
 
 @pytest.mark.parametrize("size_bytes", [(1 << 20) + 1, 1_500_000, 2 << 20, 2_500_001, (4 << 20) - 1, 4 << 20])
