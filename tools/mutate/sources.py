@@ -61,9 +61,7 @@ def _with_mutable_functions(body: list[ast.stmt], prefix: str, is_wanted: Callab
             continue
         node.decorator_list = []
         for decorator in reversed(decorators):
-            # A cached result would hide from mutmut that a test depends on the function.
-            uncached = re.sub(r"lru_cache\(.*\)", "lru_cache(maxsize=0)", decorator)
-            rewritten += ast.parse(f"{node.name} = {uncached}({node.name})").body
+            rewritten += ast.parse(f"{node.name} = {decorator}({node.name})").body
     return rewritten
 
 

@@ -23,12 +23,12 @@ class Box:
 '''
 
 
-def test_prepared_module_works_without_decorators_and_caches_and_only_its_text_is_marked():
+def test_prepared_module_works_without_decorators_and_only_its_text_is_marked():
     source = prepared(SOURCE)
     names = {}
     exec(source, names)
     assert names["Box"]().refusal == ("too_large", "use at most 5")
-    assert names["fresh"]() is not names["fresh"]()
+    assert names["fresh"]() is names["fresh"]()
     assert "@" not in source
     assert [line for line in source.splitlines() if TEXT_MARK in line] == [f"f'use at most {{2 + 3}}'  {TEXT_MARK}"]
 
