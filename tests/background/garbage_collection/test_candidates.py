@@ -1,11 +1,14 @@
 """The compact set of chunks that a manifest scan is asked about."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from dynafs.background.garbage_collection.candidates import Candidates
 from dynafs.core.ring.keyspace import PARTITION_COUNT_MAX, partition_of
 from dynafs.local.ports import Reference
+
+pytestmark = pytest.mark.everyday
 
 #: Few different bytes, so that ids often share their beginning.
 IDS = st.tuples(*[st.sampled_from([b"\0" * 4, b"\0\xff\0\0", b"\xff" * 4])] * 3).map(
