@@ -11,8 +11,6 @@ from tests.support.local_cluster import REQUEST_S
 from tests.support.proxy import Proxy
 from tests.support.waiting import until_equal
 
-pytestmark = pytest.mark.everyday
-
 MIB = 1 << 20
 
 
@@ -30,6 +28,7 @@ async def copies_at(cluster, session: ClientSession, node: str) -> list[str]:
         return [chunk["copies"][node] for chunk in (await response.json())["chunks"]]
 
 
+@pytest.mark.everyday
 async def test_byte_flipped_on_the_way_to_a_replica_is_refused_and_not_counted(make_cluster, session) -> None:
     """The replica verifies the chunk's checksum, also on unsealed connections.
 
@@ -66,6 +65,7 @@ async def test_byte_flipped_on_the_way_to_a_replica_is_refused_and_not_counted(m
         await proxy.close()
 
 
+@pytest.mark.everyday
 async def test_byte_flipped_on_disk_is_never_served_and_heals(cluster, session: ClientSession, tmp_path: Path) -> None:
     """A GET through the node with the corrupt copy returns the right bytes, and a good copy replaces the corrupt
     one."""
@@ -91,6 +91,7 @@ async def test_owner_that_lost_a_chunk_gets_it_back_from_a_read(cluster, session
     await until_equal(["present"] * 2, lambda: copies_at(cluster, session, "n3"))
 
 
+@pytest.mark.everyday
 async def test_chunk_that_cannot_be_had_mid_stream_cuts_the_connection(cluster, session: ClientSession) -> None:
     """A download that cannot continue breaks the connection; one that cannot begin gets 503."""
     contents = os.urandom(13 * MIB)

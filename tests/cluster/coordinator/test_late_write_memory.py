@@ -10,6 +10,8 @@ from dynafs.cluster.coordinator.sender import SENDER, Sender
 from dynafs.core.files import FileName
 from dynafs.errors import Overtaken
 
+pytestmark = pytest.mark.everyday
+
 
 async def test_late_commit_finds_its_rival_without_reading_other_keys():
     compared = []

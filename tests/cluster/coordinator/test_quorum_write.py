@@ -11,14 +11,12 @@ from dynafs.errors import StoreFailed
 from tests.support.file_requests import get, put
 from tests.support.local_cluster import REQUEST_S
 
-pytestmark = pytest.mark.everyday
-
 MIB = 1 << 20
 #: Far longer than any request that does not wait for its deadline.
 DEADLINE_S = 60.0
 
 
-@pytest.mark.parametrize("size", [100, 3 * MIB])
+@pytest.mark.parametrize("size", [100, pytest.param(3 * MIB, marks=pytest.mark.everyday)])
 async def test_with_one_of_three_nodes_away_everything_works(cluster, session: ClientSession, size: int) -> None:
     """PUT, GET, list and delete succeed through both remaining nodes."""
     before, after = os.urandom(size), os.urandom(size)
@@ -37,6 +35,7 @@ async def test_with_one_of_three_nodes_away_everything_works(cluster, session: C
     assert await get(session, cluster.file_url("demo/n2", "n3")) == (200, after)
 
 
+@pytest.mark.everyday
 async def test_with_two_of_three_nodes_away_reads_and_writes_are_rejected(make_cluster, session: ClientSession) -> None:
     """Every request gets 503 with the right code in time, whether or not the file exists, and succeeds when the nodes
     return."""
@@ -98,6 +97,7 @@ async def test_small_write_without_quorum_has_an_unknown_outcome(cluster, sessio
     assert error["failures"] == {"n2": "store_failed", "n3": "store_failed"}
 
 
+@pytest.mark.everyday
 async def test_full_disk_rejects_new_contents_only(make_cluster, session: ClientSession) -> None:
     """A PUT succeeds through any node while enough owners have room, else it gets 507. GET and DELETE still succeed."""
     cluster = make_cluster(timeouts={"request_s": REQUEST_S})

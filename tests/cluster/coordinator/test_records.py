@@ -4,7 +4,6 @@ import asyncio
 import os
 import time
 
-import pytest
 from aiohttp import ClientSession
 
 from dynafs.core.causality import Stamp
@@ -13,8 +12,6 @@ from dynafs.core.wire.records import decode_record, encode_record
 from tests.support.file_requests import get, put, stored_time
 from tests.support.local_cluster import REQUEST_S
 from tests.support.waiting import until_equal
-
-pytestmark = pytest.mark.everyday
 
 
 async def test_read_repairs_before_it_returns_what_fewer_than_w_hold(cluster, session: ClientSession, events) -> None:
