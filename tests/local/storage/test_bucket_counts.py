@@ -134,6 +134,7 @@ def test_power_cut_between_any_two_operations_leaves_exact_counts(seed: int) -> 
             run_virtually(main(operation))
 
 
+@pytest.mark.everyday
 async def test_recount_after_an_earlier_release_is_logged_once(box, rng, events) -> None:
     await write_at_random(box.open(), rng, 0, 30)
     rows = {key: msgspec.msgpack.decode(row) for key, row in box.rows.read("node").items() if key.startswith(b"count:")}

@@ -1,10 +1,13 @@
 """Checksums of blocks: which bytes a range needs, and that none of them goes unverified."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from dynafs.local.storage import chunk_checksums
 from dynafs.local.storage.chunk_checksums import BLOCK_COUNT, ChunkChecksums
+
+pytestmark = pytest.mark.everyday
 
 
 @given(st.binary(min_size=1, max_size=300), st.data())

@@ -164,23 +164,6 @@ def test_failed_sync_of_a_record_is_not_shown_until_it_is_durable() -> None:
     run_virtually(main())
 
 
-def test_failed_sync_fails_only_the_listings_that_could_show_its_record():
-    async def main():
-        machine = Machine(1)
-        store = machine.boot()
-        machine.platter.sync_failures = 1
-        with pytest.raises(StoreError, match="cannot sync"):
-            await store.put_record(b"demo\0a", b"new")
-        with pytest.raises(StoreError, match="not durable"):
-            await store.list_records("demo", "", "", b"", 10)
-        assert not (await store.list_records("demo", "b", "", b"", 10)).records
-        await asyncio.sleep(5)
-        assert len((await store.list_records("demo", "", "", b"", 10)).records) == 1
-        machine.life.end()
-
-    run_virtually(main())
-
-
 def test_chunk_whose_sync_failed_is_not_there_and_can_be_put_again() -> None:
     """After a failed sync the segment is closed, and the next write starts a new one."""
 

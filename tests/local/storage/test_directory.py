@@ -36,6 +36,7 @@ async def test_index_is_rebuilt_from_segments_alone(posix_box) -> None:
     assert [bytes(await store.read_chunk(one)) for one in ids] == bodies
 
 
+@pytest.mark.everyday
 async def test_directory_in_use_or_of_another_node_is_refused(posix_box) -> None:
     """A directory can only be opened by one process, and only with the right format, cluster and node."""
     posix_box.open()
@@ -99,6 +100,7 @@ async def test_directory_that_others_could_read_is_tightened(posix_box, events) 
     assert {event["mode"] for event in found} == {"0755"}
 
 
+@pytest.mark.everyday
 async def test_directory_that_holds_other_things_keeps_its_rights(posix_box, events) -> None:
     """The data directory could be a home directory or /tmp by mistake; its own subdirectories are still private."""
     posix_box.path.mkdir()

@@ -42,6 +42,7 @@ async def test_store_goes_on_when_the_disk_takes_writes_again(posix_box, events:
         assert await store.tree_sums("chunks", range(LEAF_COUNT), 1) == kept
 
 
+@pytest.mark.everyday
 async def test_record_that_is_put_twice_outlives_its_first_write(posix_box, monkeypatch: pytest.MonkeyPatch) -> None:
     """When the batch of the first one fails, the second is still to come: it is what later writes replace."""
     store, index, key = posix_box.open(), posix_box.rows.index, b"b\0k"
@@ -107,6 +108,7 @@ async def test_failed_attempts_to_reopen_are_not_logged_as_bugs(posix_box, event
     assert "task.failed" not in {event["event"] for event in events}
 
 
+@pytest.mark.everyday
 async def test_closing_ends_the_attempts_to_reopen(posix_box) -> None:
     """A later one would open the index of a directory that the node has released."""
     store, others = posix_box.open(), set(threading.enumerate())

@@ -13,7 +13,6 @@ from dynafs.local.storage.held_index import hold_index, release_index
 from dynafs.local.storage.position_file import PositionFile
 from dynafs.local.storage.posix_disk import PosixSegments
 from dynafs.local.storage.recovery import scan_segment
-from dynafs.sim.environment.loop import run_virtually
 from tests.support.disks import SimBox
 from tests.support.overtaking import overtake
 from tests.support.storage.contents import put
@@ -74,24 +73,6 @@ def test_logs_that_were_exchanged_between_two_starts_are_both_kept(tmp_path):
         log.unlink()
     release_index(tmp_path, POSITION)
     assert {one.read_text() for one in tmp_path.rglob("*.log")} == {"first", "second"}
-
-
-@pytest.mark.parametrize("seed", range(8))
-def test_second_reference_to_a_chunk_survives_a_power_cut(seed):
-    """No segment has it, so recovery could not bring it back."""
-
-    async def main():
-        box = SimBox(seed)
-        store = box.open()
-        await put(store, b"body")
-        chunk_id = await put(store, b"body", b"v" * 16)
-        box.life.end()
-        box.platter.cut_power()
-        reference = box.open().reference(chunk_id, b"v" * 16)
-        box.life.end()
-        assert reference is not None
-
-    run_virtually(main())
 
 
 async def test_directory_is_in_use_while_its_store_is_open(posix_box):

@@ -83,7 +83,11 @@ async def test_cache_never_answers_with_an_old_row(
 
 
 @pytest.mark.parametrize("streak_rows", [0, math.inf], ids=["page cache", "thread"])
-@pytest.mark.parametrize("share", [0.0, 0.5, 0.96, 0.985], ids=["first block", "later block", "filter", "block index"])
+@pytest.mark.parametrize(
+    "share",
+    [0.0, pytest.param(0.5, marks=pytest.mark.everyday), 0.96, 0.985],
+    ids=["first block", "later block", "filter", "block index"],
+)
 def test_damaged_block_is_no_missing_or_old_row(
     tmp_path: Path, rng: random.Random, monkeypatch: pytest.MonkeyPatch, streak_rows: float, share: float
 ) -> None:
@@ -142,6 +146,7 @@ def test_open_tables_keep_next_to_nothing_outside_the_cache(tmp_path: Path, rng:
         assert table.property_int_value("rocksdb.estimate-table-readers-mem") < 16 * KIB
 
 
+@pytest.mark.everyday
 async def test_rows_that_wait_for_the_disk_are_limited(posix_box, monkeypatch: pytest.MonkeyPatch) -> None:
     """Beyond the limit, a request fails at once; afterwards, rows are loaded again."""
     store, keys = posix_box.open(), [b"b\0%d" % number for number in range(4)]

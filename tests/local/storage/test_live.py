@@ -92,6 +92,7 @@ async def test_rows_of_an_earlier_format_are_replaced_when_the_index_is_opened(b
     await check(box.open(), held, rng)
 
 
+@pytest.mark.everyday
 @pytest.mark.parametrize("flipped", [0, 2, len(FILE) - 8])
 def test_damaged_record_and_damaged_row_are_blamed_on_the_disk(flipped: int) -> None:
     """A rebuild preserves the damage of a record, and a page verifies the rows that it returns."""
@@ -221,6 +222,7 @@ def test_tombstones_before_and_between_names_cost_a_few_rows_each() -> None:
         assert index.rows_read <= 100
 
 
+@pytest.mark.everyday
 @pytest.mark.parametrize("with_markers", [False, True])
 def test_a_page_reads_no_rows_beyond_its_size(with_markers: bool) -> None:
     """In a large cluster, a node may send a small part of the rows that it is asked for."""

@@ -213,17 +213,20 @@ def test_flushed_log_that_was_not_deleted_hides_nothing(index, tmp_path):
         assert numbers(opened) == [0, 1, 2]
 
 
+@pytest.mark.everyday
 def test_export_reports_the_lost_end_of_an_older_log_that_may_be_confirmed(index, tmp_path):
     older = cut_at_a_switch(index, tmp_path, 30_000)
     older.write_bytes(older.read_bytes()[:30_000] + bytes(4096))
     assert exported(older.parents[1]) == (True, [0, 2])
 
 
+@pytest.mark.everyday
 def test_torn_log_of_a_checkpoint_is_damage(index, tmp_path):
     with pytest.raises(StoreCorrupt, match="damaged"):
         list(read_all_rows(crashed(index, tmp_path, TORN, None) / "index"))
 
 
+@pytest.mark.everyday
 def test_batches_after_a_gap_stay_in_the_log_for_a_salvage(index, tmp_path):
     for number in range(4):
         put(index, number, BLOCK_BYTES)

@@ -36,7 +36,7 @@ async def listed(store, prefix, delimiter, limit):
         after = names[-1].encode() + b"\xff"
 
 
-@pytest.mark.parametrize("page_size_bytes", [scans.PAGE_SIZE_BYTES_MAX, 150])
+@pytest.mark.parametrize("page_size_bytes", [scans.PAGE_SIZE_BYTES_MAX, pytest.param(150, marks=pytest.mark.everyday)])
 async def test_marker_rows_follow_every_write_and_a_rebuild(box, rng, monkeypatch, page_size_bytes):
     store, held = box.open(), {}
     for step in range(6):

@@ -50,6 +50,7 @@ async def stored(box):
     await box.close()
 
 
+@pytest.mark.everyday
 async def test_a_put_does_not_quarantine_the_copy_that_it_cannot_open(posix_box, events):
     await stored(posix_box)
     store = posix_box.open()
@@ -68,6 +69,7 @@ async def test_wherever_descriptors_run_out_in_a_start_nothing_is_called_damaged
     assert await store.read_chunk(CHUNK_ID) == BODY
 
 
+@pytest.mark.everyday
 async def test_offline_commands_do_not_find_an_index_damaged_that_they_cannot_open(posix_box, tmp_path):
     await stored(posix_box)
     index, errors = opened_with_fewest_descriptors(lambda: ReadOnlyIndex(posix_box.path / "index", scratch=tmp_path))
@@ -89,6 +91,7 @@ async def test_an_index_that_cannot_flush_for_lack_of_descriptors_is_no_failed_d
     assert store.fact("name") == b"value"
 
 
+@pytest.mark.everyday
 async def test_a_quota_is_not_called_a_full_disk(posix_box, monkeypatch):
     store, real = posix_box.open(), os.open
 

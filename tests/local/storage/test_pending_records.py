@@ -205,3 +205,17 @@ async def test_cached_rows_do_not_outlive_an_index_that_has_lost_them():
     machine.reopen_index()
     for _ in range(2):
         assert (store.read_record(KEY), store.promise(KEY), store.fact("name")) == (b"", b"", None)
+
+
+@virtually
+async def test_count_of_changes_differs_after_each_write_of_a_record_in_its_own_bucket():
+    store = Machine().store
+    for write, changed in [
+        (lambda: store.put_record(b"a\0p", b"1"), ["a"]),
+        (lambda: store.put_record(b"a\0p", b""), ["a"]),
+        (lambda: store.put_new_records({b"b\0p": b"1", b"unwatched\0p": b"1"}), ["b"]),
+        (lambda: store.put_fact("a", b"1"), []),
+    ]:
+        before = {bucket: store.count_changes(bucket) for bucket in "ab"}
+        await write()
+        assert [bucket for bucket in "ab" if store.count_changes(bucket) != before[bucket]] == changed

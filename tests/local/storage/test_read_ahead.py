@@ -86,6 +86,7 @@ def cold(path, monkeypatch):
         pytest.skip("this file system reads from no device")
 
 
+@pytest.mark.everyday
 def test_jumps_in_both_directions_read_little_and_nothing_under_the_lock(path, monkeypatch):
     monkeypatch.setattr(read_ahead, "RECENT_TABLES_MAX", 1)
     monkeypatch.setattr(table_spans, "PARTITIONS_MAX", 1)
@@ -109,6 +110,7 @@ def test_whole_scan_is_read_ahead(path, monkeypatch, opened):
     assert counts["iterator"] < counts["ahead"] / 2
 
 
+@pytest.mark.everyday
 def test_brief_scan_is_refused_until_its_blocks_were_read(path, monkeypatch):
     monkeypatch.setattr(read_ahead, "IDLE_S_MAX", math.inf)
     monkeypatch.setattr(read_ahead, "CHECKED_BYTES_MAX", MIB)

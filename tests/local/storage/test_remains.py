@@ -1,7 +1,11 @@
 """An error of the file system must not pass for the absence of what stops garbage collection."""
 
+import pytest
+
 from dynafs.local.storage.directory import LOSS_FILE
 from dynafs.local.storage.remains import Remains
+
+pytestmark = pytest.mark.everyday
 
 
 def displace_index(folder):

@@ -12,8 +12,10 @@ from dynafs.local.ports.rows import GUESSED_MS
 from dynafs.local.storage.posix_disk import PosixSegments
 from dynafs.sim.environment.loop import run_virtually
 from tests.support.disks import SimBox
+from tests.support.storage.machine import replace_segment
 
-pytestmark = pytest.mark.everyday
+#: The cases with many restarts run every day only where those are cheap.
+each_disk = pytest.mark.parametrize("box", ["posix", pytest.param("sim", marks=pytest.mark.everyday)], indirect=True)
 
 UPLOAD = b"u" * 16
 KEY = b"b\0k"
@@ -57,16 +59,18 @@ async def assert_only_live_chunks_are_kept(store):
 
 async def replace_file(box, contents, *, is_running):
     """Give the first segment these contents, or remove it, and let the store notice."""
-    file = box.path / "segments/00000001.segment"
     if not is_running:
         await box.close()
-    if contents is None:
-        file.unlink()
+    if isinstance(box, SimBox):
+        replace_segment(box.platter, 1, contents)
+    elif contents is None:
+        (box.path / "segments/00000001.segment").unlink()
     else:
-        file.write_bytes(contents)
+        (box.path / "segments/00000001.segment").write_bytes(contents)
     await (box.store or box.open()).check_files()
 
 
+@pytest.mark.everyday
 @pytest.mark.parametrize("seed", range(3))
 def test_power_cut_at_every_step_of_compaction_revives_nothing(seed, events):
     async def main(operation):
@@ -90,6 +94,7 @@ def test_power_cut_at_every_step_of_compaction_revives_nothing(seed, events):
     assert "store.segments_lost" not in {event["event"] for event in events}
 
 
+@pytest.mark.everyday
 def test_truncation_is_synced(tmp_path, monkeypatch):
     (tmp_path / "00000001.segment").write_bytes(bytes(100))
     synced_sizes = []
@@ -98,22 +103,24 @@ def test_truncation_is_synced(tmp_path, monkeypatch):
     assert synced_sizes == [40]
 
 
+@each_disk
 @pytest.mark.parametrize("is_running", [False, True])
 @pytest.mark.parametrize("sizes", [[None], [0], [4500], [None, 2500, 5 * len(entry(BODIES[0])), None], []], ids=str)
-async def test_returning_file_has_no_orphans_but_its_unknown_chunks(posix_box, sizes, is_running):
+async def test_returning_file_has_no_orphans_but_its_unknown_chunks(box, sizes, is_running):
     """Before it is complete, the file has each of `sizes`. Without any, compaction has removed it."""
-    await age(posix_box.open())
+    await age(box.open())
     contents = b"".join(map(entry, BODIES))
     if not sizes:
-        await compact(posix_box.store)
+        await compact(box.store)
     for size in sizes:
-        await replace_file(posix_box, None if size is None else contents[:size], is_running=is_running)
-    await replace_file(posix_box, contents + entry(b"unknown"), is_running=is_running)
-    await assert_only_live_chunks_are_kept(store := posix_box.store)
+        await replace_file(box, None if size is None else contents[:size], is_running=is_running)
+    await replace_file(box, contents + entry(b"unknown"), is_running=is_running)
+    await assert_only_live_chunks_are_kept(store := box.store)
     assert await store.read_chunk(chunk_id_of(b"unknown")) == b"unknown"
     assert store.reference(chunk_id_of(b"unknown"), UPLOAD).since_ms == GUESSED_MS
 
 
+@pytest.mark.everyday
 async def test_file_that_was_copied_during_an_append_can_be_completed(posix_box):
     await age(posix_box.open())
     contents = b"".join(map(entry, [*BODIES, b"unknown"]))
@@ -123,19 +130,18 @@ async def test_file_that_was_copied_during_an_append_can_be_completed(posix_box)
     assert posix_box.store.reference(chunk_id_of(b"unknown"), UPLOAD).since_ms == GUESSED_MS
 
 
+@each_disk
 @pytest.mark.parametrize("is_running", [False, True])
 @pytest.mark.parametrize("is_old", [False, True])
 @pytest.mark.parametrize(("sizes", "tail"), [([700] * 3, b"torn"), ([700] * 20, b""), ([1000] * 8, b"")])
-async def test_chunks_of_another_file_with_the_same_name_do_not_count_as_deleted(
-    posix_box, sizes, tail, is_old, is_running
-):
-    await age(posix_box.open())
+async def test_chunks_of_another_file_with_the_same_name_do_not_count_as_deleted(box, sizes, tail, is_old, is_running):
+    await age(box.open())
     if is_old:
-        forget_first_entry(posix_box)
+        forget_first_entry(box)
     others = [bytes([number]) * size for number, size in enumerate(sizes)]
-    await replace_file(posix_box, None, is_running=is_running)
-    await replace_file(posix_box, b"".join(map(entry, others)) + tail, is_running=is_running)
-    assert {posix_box.store.reference(chunk_id_of(body), UPLOAD).since_ms for body in others} == {GUESSED_MS}
+    await replace_file(box, None, is_running=is_running)
+    await replace_file(box, b"".join(map(entry, others)) + tail, is_running=is_running)
+    assert {box.store.reference(chunk_id_of(body), UPLOAD).since_ms for body in others} == {GUESSED_MS}
 
 
 def forget_first_entry(box):
@@ -145,6 +151,7 @@ def forget_first_entry(box):
     box.rows.index.apply(batch)
 
 
+@pytest.mark.everyday
 async def test_returning_file_of_an_earlier_release_is_known_by_its_uploads(posix_box):
     await age(posix_box.open())
     forget_first_entry(posix_box)
@@ -153,6 +160,7 @@ async def test_returning_file_of_an_earlier_release_is_known_by_its_uploads(posi
     await assert_only_live_chunks_are_kept(posix_box.store)
 
 
+@pytest.mark.everyday
 @pytest.mark.parametrize("is_damaged", [False, True])
 async def test_unindexed_copy_replaces_only_a_damaged_original(posix_box, is_damaged):
     await posix_box.open().put_chunk(IDS[0], UPLOAD, KEY, BODIES[0])

@@ -37,6 +37,7 @@ async def test_memory_is_a_fraction_of_the_rows(posix_box, request):
         assert tracemalloc.get_traced_memory()[1] < 50_000 * 56 / 3
 
 
+@pytest.mark.everyday
 async def test_rows_that_the_disk_refuses_are_handed_back(posix_box):
     before, refused, after = (random_rows(20) for _ in range(3))
     with closing(posix_box.open().sorter(10)) as sorter:
@@ -47,6 +48,7 @@ async def test_rows_that_the_disk_refuses_are_handed_back(posix_box):
         assert await sorter.take(100) == sorted(before + after)
 
 
+@pytest.mark.everyday
 async def test_damaged_file_is_an_error(posix_box, monkeypatch, tmp_path):
     path = tmp_path / "rows"
     monkeypatch.setattr("tempfile.TemporaryFile", lambda **_: path.open("w+b", buffering=0))

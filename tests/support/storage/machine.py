@@ -39,6 +39,16 @@ async def settle():
     await asyncio.sleep(0.1)
 
 
+def replace_segment(platter, segment, contents):
+    """Give a segment file other contents, or remove it if they are None."""
+    if contents is None:
+        del platter.files[segment]
+        return
+    file = platter.files.setdefault(segment, PlatterFile(platter))
+    file.content[:] = contents
+    file.synced[:] = contents
+
+
 class _WorstLuck(random.Random):
     """Decides what a power cut does to unsynced writes."""
 
@@ -126,13 +136,7 @@ class Machine:
         return bytes(self.platter.files[segment].content)
 
     def replace_file(self, segment, contents):
-        """Give a segment file other contents, or remove it if they are None."""
-        if contents is None:
-            del self.platter.files[segment]
-            return
-        file = self.platter.files.setdefault(segment, PlatterFile(self.platter))
-        file.content[:] = contents
-        file.synced[:] = contents
+        replace_segment(self.platter, segment, contents)
 
     def flip(self, segment, offset):
         """Flip a bit of a segment file; a second call repairs it."""
