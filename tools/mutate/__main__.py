@@ -9,19 +9,13 @@ from pathlib import Path
 
 from tools import mutate
 from tools.environment import BIN, LOCK_FILE, PYTHON, ROOT
+from tools.mutate.diffs import diffs
 from tools.mutate.sources import is_selected
 from tools.mutate.workspace import functions_of, update, workspace_of
 
 #: Installed at the first run, so that CI and other developers do without it.
 MUTMUT = "mutmut==3.10.0"
 SURVIVING = ("survived", "no tests")
-#: One `mutmut show` for each mutant would take longer than their tests.
-SHOW_ALL = """
-import sys
-from mutmut.__main__ import cli
-for name in sys.stdin.read().split():
-    cli(["show", name], standalone_mode=False)
-"""
 
 
 def find_package(name: str) -> Path:
@@ -71,9 +65,7 @@ def report(workspace: Path) -> None:
     """Print the counts, and write the change of each survivor to a file."""
     outcomes = results(workspace)
     path = workspace / "survivors.diff"
-    with path.open("w") as diffs:
-        names = "\n".join(survivors(outcomes))
-        subprocess.run([PYTHON, "-c", SHOW_ALL], cwd=workspace, input=names, text=True, stdout=diffs, check=True)
+    path.write_text("".join(f"{line}\n" for line in diffs(workspace / "mutants", survivors(outcomes))))
     counts = ", ".join(f"{count} {outcome}" for outcome, count in Counter(outcomes.values()).most_common())
     print(f"{len(outcomes)} mutants: {counts}\nThe survivors are in {path}")
 

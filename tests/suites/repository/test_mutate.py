@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from tools.mutate.__main__ import find_package, nearest_tests, unmatched_patterns
+from tools.mutate.diffs import diffs
 from tools.mutate.sources import SKIP_DECORATOR, TEXT_MARK, prepared
 
 SOURCE = '''
@@ -62,3 +63,9 @@ def test_unknown_or_ambiguous_package_is_refused(name, reason):
 def test_package_without_a_folder_of_tests_gets_the_one_above():
     assert nearest_tests(Path("dynafs/core/quorum")) == "tests/core/quorum"
     assert nearest_tests(Path("dynafs/core/new")) == "tests/core"
+
+
+def test_survivor_is_shown_as_its_difference_from_the_original(tmp_path):
+    (tmp_path / "rule.py").write_text("def x_f__mutmut_orig():\n    return 1\ndef x_f__mutmut_1():\n    return 2\n")
+    shown = ["# rule.x_f__mutmut_1", " def ():", "-    return 1", "+    return 2"]
+    assert list(diffs(tmp_path, ["rule.x_f__mutmut_1"])) == shown
