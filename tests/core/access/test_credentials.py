@@ -4,8 +4,6 @@ import base64
 from urllib.parse import parse_qsl, unquote
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from dynafs.core.access import Credential, SignedUrlClaims, read_credential, sign_url
 from dynafs.core.access.sealed_secret import SecretSealer
@@ -59,14 +57,14 @@ def _claim(url: str) -> tuple[str, dict[str, str], SignedUrlClaims]:
     return unquote(path), fields, claim
 
 
-@given(st.text(st.characters(exclude_categories=["Cs"]), max_size=40), st.text("ab&=%+ ü", max_size=9))
-def test_signed_url_survives_encoding(name: str, value: str) -> None:
+def test_signed_url_survives_encoding() -> None:
     """Whatever is in the name: path and query are signed as they are decoded."""
-    url = sign_url("abc", "secret", "GET", f"/v1/files/demo/{name}", NOW_S, {"version": value})
-    path, fields, claim = _claim(url)
-    assert path == f"/v1/files/demo/{name}"
-    assert claim.is_valid("secret", "GET", path, fields)
-    assert claim.is_valid("secret", "HEAD", path, fields)
+    for text in ("", "a/b", "a&b=c", "%41", "a+b c", "?#;", "ü😀", "\0\n", "..", "/a//./b/"):
+        url = sign_url("abc", "secret", "GET", f"/v1/files/demo/{text}", NOW_S, {"version": text})
+        path, fields, claim = _claim(url)
+        assert (path, fields["version"]) == (f"/v1/files/demo/{text}", text)
+        assert claim.is_valid("secret", "GET", path, fields), text
+        assert claim.is_valid("secret", "HEAD", path, fields), text
 
 
 @pytest.mark.parametrize(

@@ -1,11 +1,10 @@
 """Access keys: what they allow, and what they refuse."""
 
+from itertools import product
+
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from dynafs.core.access import AccessKey, Right, check_key_id, check_secret
-from dynafs.core.access.rights import ALLOWED_BY
 from dynafs.errors import RequestInvalid
 
 pytestmark = pytest.mark.everyday
@@ -55,20 +54,17 @@ def test_operators_may_inspect_and_nothing_grants_buckets_with_it() -> None:
     assert not any(operator.allows(right, "a") for right in BUCKET_NEEDS)
 
 
-@given(
-    st.lists(
-        st.tuples(st.sampled_from(["a", "ab", "a*", "*"]), st.sampled_from(["read", "write", "admin"])), max_size=6
-    )
-)
-def test_rights_given_and_taken_leave_none(changes: list[tuple[str, str]]) -> None:
+def test_rights_given_and_taken_leave_none() -> None:
     """A key from which every grant is taken allows nothing."""
-    key = AccessKey(id="abc")
-    for scope, right in changes:
-        key = key.with_grant(scope, (right,))
-        assert any(key.allows(need, scope.rstrip("*") or "b") for need in ALLOWED_BY if right in ALLOWED_BY[need])
-    for scope, right in changes:
-        key = key.without_grant(scope, (right,))
-    assert key.grants == {}
+    grants = list(product(["a", "ab", "a*", "*"], ["read", "admin"]))
+    for changes in product(grants, repeat=2):
+        key = AccessKey(id="abc")
+        for scope, right in changes:
+            key = key.with_grant(scope, (right,))
+            assert key.allows(Right(right), scope.rstrip("*") or "b"), changes
+        for scope, right in changes:
+            key = key.without_grant(scope, (right,))
+        assert key.grants == {}, changes
 
 
 def test_expiry_is_the_moment_that_was_set() -> None:

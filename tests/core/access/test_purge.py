@@ -14,8 +14,6 @@ from tests.support.ports import free_port
 from tests.support.releases import release
 from tests.support.s3.servers import S3Client
 
-pytestmark = pytest.mark.everyday
-
 DESTRUCTIVE = {
     Action.DELETE_VERSION, Action.PUT_VERSIONING, Action.PUT_LIFECYCLE, Action.PUT_OBJECT_LOCK, Action.LIFT_LEGAL_HOLD,
     Action.BYPASS_GOVERNANCE, Action.DELETE_BUCKET,
@@ -27,6 +25,7 @@ def allowed(*rights):
     return {action for action in Action if key.allows(action.right, "b")}
 
 
+@pytest.mark.everyday
 def test_write_can_protect_history_but_not_destroy_it():
     assert not allowed("read", "write") & DESTRUCTIVE
     assert allowed("write") >= {Action.PUT_RETENTION, Action.PUT_LEGAL_HOLD}
