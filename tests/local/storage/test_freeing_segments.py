@@ -103,6 +103,14 @@ async def test_there_is_no_listing_that_could_miss_a_chunk(spoil):
     assert await machine.store.live_chunks(1) is None
 
 
+@virtually
+async def test_usage_of_segments_is_unknown_until_the_chunks_are_counted():
+    store = (await aged_machine()).restart()
+    assert store.dead_segments() is None
+    with pytest.raises(StoreFailed):
+        await store.segment_usage()
+
+
 @pytest.mark.parametrize("durability", ["fsync", "os"])
 @pytest.mark.parametrize("accident", ["power cut", "reopened index"])
 @virtually
@@ -210,6 +218,7 @@ async def test_number_of_a_removed_segment_is_not_used_again():
     await drop(machine.store, await put(machine.store, b"body"))
     await machine.store.close_segment(1)
     await machine.store.remove_segment(1)
+    await machine.store.put_fact("synced", b"1")
     # As after the loss of the position file, which has the number too.
     machine.platter.last_segment = 0
     await put(machine.cut_power(), b"later")

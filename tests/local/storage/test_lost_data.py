@@ -254,3 +254,65 @@ async def test_every_write_but_the_position_of_a_peer_is_a_change_to_report():
         store.progress.has_changed = False
         await write()
         assert store.progress.has_changed is is_change
+
+
+@virtually
+async def test_any_commit_of_a_run_lets_the_next_start_recognize_its_crash():
+    machine = await filled_machine()
+    store = machine.restart()
+    await store.put_fact("name", b"1")
+    await store.progress.sync()
+    await put(store, b"one")
+    await put(store, b"two")
+    progress = machine.cut_power().progress
+    assert (progress.may_be_old_image, progress.interrupted_chunks) == (False, 2)
+
+
+@virtually
+async def test_recovered_chunk_does_not_count_as_deleted_by_a_release_from_before_its_upload():
+    machine = await filled_machine()
+    machine.replace_file(2, None)
+    store = machine.restart()
+    await store.release_reference(IDS[2], UPLOAD)
+    await store.put_fact("synced", b"1")
+    await put(store, BODIES[2])
+    assert machine.cut_power().reference(IDS[2], UPLOAD).since_ms == GUESSED_MS
+
+
+@virtually
+async def test_returned_file_is_indexed_again_if_the_index_was_reopened_meanwhile():
+    machine = await filled_machine()
+    contents = machine.file(1)
+    machine.replace_file(1, None)
+    store = machine.restart()
+    machine.replace_file(1, contents)
+    machine.operation(1).add_done_callback(lambda _: machine.reopen_index())
+    with pytest.raises(StoreFailed, match="reopened"):
+        await store.check_files()
+    await store.check_files()
+    assert states(machine.cut_power()) == ["present"] * 3
+
+
+@virtually
+async def test_file_that_appears_under_the_next_number_is_not_overwritten():
+    machine = await filled_machine()
+    await machine.store.close_segment(2)
+    machine.replace_file(3, b"foreign")
+    with pytest.raises(StoreFailed):
+        await put(machine.store, b"later")
+    assert (machine.place(await put(machine.store, b"later")).segment, machine.file(3)) == (4, b"foreign")
+
+
+@virtually
+async def test_no_further_record_is_written_while_the_directory_cannot_be_examined(monkeypatch):
+    def refuse():
+        raise StoreFailed("permission denied")
+
+    machine = Machine()
+    monkeypatch.setattr(machine.disk.root, "is_in_place", refuse)
+    for key in (b"b\0first", b"b\0further"):
+        with pytest.raises(StoreFailed, match="permission denied"):
+            await machine.store.put_record(key, b"record")
+    assert machine.store.latest_record(b"b\0further") == b""
+    monkeypatch.undo()
+    await machine.store.put_record(b"b\0further", b"record")

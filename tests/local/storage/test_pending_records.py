@@ -219,3 +219,29 @@ async def test_count_of_changes_differs_after_each_write_of_a_record_in_its_own_
         before = {bucket: store.count_changes(bucket) for bucket in "ab"}
         await write()
         assert [bucket for bucket in "ab" if store.count_changes(bucket) != before[bucket]] == changed
+
+
+@virtually
+async def test_copied_records_whose_sync_has_failed_stay_hidden():
+    machine = Machine()
+    prepare(machine, "sync fails")
+    with pytest.raises(StoreFailed):
+        await machine.store.put_new_records({KEY: b"1"})
+    assert (machine.store.read_record(KEY), machine.store.latest_record(KEY)) == (b"", b"1")
+
+
+@virtually
+async def test_write_that_never_reached_the_index_is_not_shown_while_the_next_one_is_pending():
+    machine = Machine()
+    store = machine.store
+    machine.platter.sync_failures = 2
+    with pytest.raises(StoreFailed):
+        await store.put_fact("unsynced", b"1")
+    # The lane repeats the failed sync before it writes anything else.
+    first = store.put_record(KEY, b"1")
+    await machine.operation(1)
+    second = store.put_record(KEY, b"2")
+    with pytest.raises(StoreFailed):
+        await first
+    assert (store.read_record(KEY), store.latest_record(KEY)) == (b"", b"2")
+    await second

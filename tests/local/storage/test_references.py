@@ -154,3 +154,12 @@ async def test_totals_that_are_counted_page_by_page_include_the_writes_in_betwee
     while not (await store.count_chunks(2) and await store.count_deleted(2)):
         pass
     await check_totals(store, chunks)
+
+
+@virtually
+async def test_new_chunk_that_is_dropped_in_its_own_commit_is_not_stored():
+    machine = Machine()
+    chunk = Chunk([("put", LOW), ("drop", LOW)])
+    chunk.seen = {LOW: machine.now_ms + 1000}
+    await commit(machine, [chunk], [0, 1])
+    assert (machine.store.chunk_state(chunk.id), machine.store.segment_sizes()) == ("missing", {})

@@ -150,6 +150,10 @@ async def test_reads_in_the_event_loop_use_only_what_is_cached():
     assert store.read_range_now(chunk_id, START, STOP) == read_in_thread(store, chunk_id) == part_of(LARGE)
     assert not isinstance(store.cached_range(chunk_id, START, STOP), ColdRange)
 
+    machine.conditions.cached_rows = 0
+    assert store.read_chunk_now(chunk_id) is store.cached_range(chunk_id, START, STOP) is None
+
+    machine.conditions.cached_rows = 1
     machine.conditions.cached = 0
     assert store.read_chunk_now(chunk_id) is None
     assert store.read_range_now(chunk_id, START, STOP) is None
@@ -227,3 +231,19 @@ async def test_put_needs_a_body_that_matches_its_id_or_its_checksum(body):
         assert error is None if is_stored else isinstance(error, ChunkMismatch)
         assert store.chunk_size_bytes(claimed_id) == (len(body) if is_stored else 0)
         assert (store.reference_of(claimed_id) is not None) == is_stored
+
+
+@pytest.mark.parametrize("copy", ["intact", "damaged", "just found damaged"])
+@virtually
+async def test_put_relies_on_a_stored_copy_only_if_that_is_intact(copy):
+    machine, chunk_id = await machine_with(SMALL)
+    before = machine.place(chunk_id)
+    if copy != "intact":
+        machine.damage(chunk_id)
+    putting = machine.store.put_chunk(chunk_id, b"v" * 16, b"b\0p", SMALL)
+    if copy == "just found damaged":
+        with pytest.raises(ChunkCorrupt):
+            machine.store.read_chunk_now(chunk_id)
+    await putting
+    assert (machine.place(chunk_id) == before) == (copy == "intact")
+    assert await machine.cut_power().read_chunk(chunk_id) == SMALL
