@@ -37,6 +37,7 @@ def test_type_follows_the_last_ending_of_the_name():
     unknown = "application/octet-stream"
     expected = {
         **COMMON,
+        "a.b.lz4": "application/x-lz4",
         "a.zst": "application/zstd",
         "a.log": "text/plain; charset=utf-8",
         "a.b/c.d/e.f.png": "image/png",

@@ -58,7 +58,13 @@ def decrypted(key, stored, start, stop, piece_bytes=1 << 20):
 
 
 def test_consecutive_parts_of_one_size_are_one_run():
-    assert ENVELOPE.parts == ((1, 3, 5), (5, 1, 5), (7, 2, 2 * FULL + 1), (9, 1, FULL), (10, 1, 3))
+    assert Envelope(1, 7).with_parts(PARTS).parts == (
+        (1, 3, 5),
+        (5, 1, 5),
+        (7, 2, 2 * FULL + 1),
+        (9, 1, FULL),
+        (10, 1, 3),
+    )
     assert Envelope(1, 7).with_parts([(1, 0)]).parts == ()
     assert Envelope(1, 7).with_parts([(1, 1)]).parts == ((1, 1, 1),)
 

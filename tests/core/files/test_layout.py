@@ -13,7 +13,7 @@ from tests.support.file_rules import error_of
 pytestmark = pytest.mark.everyday
 
 MIB = 1 << 20
-RUNS = list(product((1, 2, 3), (1, 4, 5, 8)))
+RUNS = list(product((1, 2, 3), (1, 4, 5, 8, 9)))
 
 
 def chunk_sizes(chunk_size_bytes, runs):

@@ -1,5 +1,7 @@
 """Changes to some lifecycle rules of a bucket that leave the others as they are."""
 
+from datetime import date
+
 import pytest
 from msgspec.structs import replace
 
@@ -42,7 +44,9 @@ def test_change_is_for_exactly_the_files_that_it_names():
 
 def test_value_goes_into_the_rules_with_its_action_or_else_into_the_first():
     counted = LifecycleRule(id="counted", keep_noncurrent=3)
+    dated = LifecycleRule(id="dated", expire_on=date(2030, 1, 1))
     for before, fields, after in [
+        ((dated,), {"abort_uploads_days": 9}, (replace(dated, abort_uploads_days=9),)),
         ((PLAIN, UPLOADS), {"abort_uploads_days": 9}, (PLAIN, replace(UPLOADS, abort_uploads_days=9))),
         ((PLAIN, UPLOADS), {"noncurrent_days": 9}, (replace(PLAIN, noncurrent_days=9), UPLOADS)),
         ((PLAIN, counted), {"noncurrent_days": 9}, (PLAIN, replace(counted, noncurrent_days=9))),

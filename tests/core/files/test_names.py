@@ -66,3 +66,4 @@ def test_parse_takes_any_other_path_as_it_is(path: str) -> None:
 def test_common_prefix_folds_behind_the_prefix(path: str, prefix: str, folded: str) -> None:
     """A name is folded at the first delimiter after the prefix."""
     assert common_prefix(path, prefix, "/") == folded
+    assert common_prefix(path, prefix, "--") == ""

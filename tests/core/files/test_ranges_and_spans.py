@@ -69,6 +69,7 @@ def test_content_range_names_the_last_byte():
 
 def test_positions_of_18_digits_are_exact():
     assert parse_ranges(f"bytes={10**17}-", 10**17 + 1) == [(10**17, 10**17 + 1)]
+    assert parse_ranges(f"bytes=0-{10**19}", 10**17) == [(0, 10**17)]
 
 
 def test_suffix_of_an_empty_file_is_the_whole_file() -> None:

@@ -81,6 +81,10 @@ def test_during_a_wait_the_replaced_clause_goes_on_as_far_as_the_new_one_agrees(
     assert after([MONTH], [WEEK], [DAY]).in_force(always).rules == (MONTH,)
 
 
+def test_replaced_clause_goes_on_through_later_changes_that_start_no_wait():
+    assert after([MONTH, UPLOADS], [WEEK, UPLOADS], [WEEK]).in_force(always).rules == (MONTH,)
+
+
 def test_each_wait_ends_by_its_own_date():
     dated = after([MONTH, UPLOADS], [WEEK, UPLOADS], [WEEK, SOONER_UPLOADS])
     assert dated.in_force(always).rules == (MONTH, UPLOADS)

@@ -43,7 +43,10 @@ def test_key_must_be_valid():
 def test_texts_must_fit_into_headers():
     def texts(characters):
         for one in characters:
-            yield from ({"content_type": one}, {"etag": one}, {"metadata": {one: ""}}, {"metadata": {"a": one}})
+            yield {"content_type": one, "metadata": {"z": ""}}
+            yield {"etag": one, "metadata": {"z": ""}}
+            yield {"metadata": {one: "", "z": ""}}
+            yield {"metadata": {"a": one, "z": ""}}
 
     check(texts("\t ~é"), texts("\0\x08\n\r\x1f\x7f"))
 
