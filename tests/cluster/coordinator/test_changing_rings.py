@@ -213,3 +213,13 @@ async def test_upkeep_does_without_an_owner_only_if_it_is_down_and_being_removed
     assert quorum() == (2, 3)
     await nodes.stop("n3")
     assert quorum() == (2, 2)
+
+
+@on_nodes()
+async def test_sloppy_read_does_not_spread_the_record_of_a_member_that_goes_out_meanwhile(nodes):
+    key = nodes.key()
+    await nodes.plant(key, draft("doubtful"), "n1", "n3")
+    with nodes.script(ReadRecord, n3=followed(once(partial(nodes.put_out, "n3")))):
+        await nodes.read(key, policy=AVAILABLE.asking(r=3))
+    await settle()
+    assert not nodes.calls(StoreRecord)

@@ -166,7 +166,7 @@ async def test_batch_deletes_the_chosen_objects_on_which_a_quorum_agrees(nodes):
 async def test_batch_needs_r_owners_to_confirm_and_w_to_store(nodes):
     for r, failing in product((2, 3), subsets(["n2", "n3"])):
         keys = await stored_keys(nodes, 2)
-        with nodes.script(ConfirmRecords, **each(failing, broken)):
+        with nodes.script(ConfirmRecords, **each(failing, unsent)):
             outcomes = await delete_batch(nodes, keys, STRONG.asking(r=r))
         assert outcomes == [Receipt if 3 - len(failing) >= r else None] * 2, (r, failing)
 

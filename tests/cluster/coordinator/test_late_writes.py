@@ -13,7 +13,8 @@ from dynafs.core.files import FileName, Record
 from dynafs.core.files.version import NO_VERSIONS
 from dynafs.core.files.write_condition import WriteCondition
 from dynafs.core.wire.messages.records import ReadRecord, ReadSummary, StoreRecord
-from dynafs.errors import Overtaken, PreconditionFailed
+from dynafs.core.wire.records import decode_record
+from dynafs.errors import Overtaken, PreconditionFailed, WriteQuorumLost
 from tests.support.scripted_nodes import (
     AVAILABLE,
     OWNERS,
@@ -191,8 +192,17 @@ async def test_write_that_has_only_begun_here_overtakes_unless_it_wrote_nothing_
     assert await is_refused_after(client(WAITING))
     assert not await is_refused_after(client(WAITING), is_unwritten=True)
     assert await is_refused_after(abandoned(4.0))
+    assert not await is_refused_after(abandoned(5.0))
     assert not await is_refused_after(abandoned(6.0))
     assert not await is_refused_after(abandoned(6.0), is_stamped=True)
+
+    await nodes.have_clocks_accepted()
+    key = nodes.key()
+    rival = client(WAITING)
+    with acting_for(rival), nodes.script(StoreRecord, **each(OWNERS, broken)), pytest.raises(WriteQuorumLost):
+        await nodes.write(key, "may yet arrive")
+    assert await is_refused(nodes, abandoned(), key)
+    assert rival.own_times == {decode_record(call.body).time_max for call in nodes.calls(StoreRecord)}
 
     key = nodes.key()
     with acting_for(client(WAITING)), pytest.raises(PreconditionFailed):
@@ -222,11 +232,14 @@ async def test_forwarded_commit_is_dated_by_its_sender_and_queues_only_if_it_was
         assert (sender.is_repeated, sender.is_queued_here) == (True, is_queued)
         assert sender.sent_s == pytest.approx(now_s - max(age_ms, 0) / 1000)
 
-    for actor, expected in (("this", False), ("other", True)):
+    for is_queued, actor, expected in ((True, "this", False), (True, "other", True), (False, "this", True)):
         key = nodes.key()
-        await nodes.plant(key, draft("ahead in the queue"), age_s=2, actor=actor)
-        queued = client(None, 5.0, is_repeated=True, is_queued_here=True)
-        assert await is_refused(nodes, queued, key, nodes.stamp(0, "this")) == expected
+        await nodes.plant(key, draft("earlier in the queue"), age_s=2, actor=actor)
+        if is_queued:
+            with acting_for(client(WAITING)):
+                late_writes.note_begun(key)
+        sender = client(None, 5.0, is_repeated=True, is_queued_here=is_queued)
+        assert await is_refused(nodes, sender, key, nodes.stamp(0, "this")) == expected, (is_queued, actor)
 
 
 @on_nodes()

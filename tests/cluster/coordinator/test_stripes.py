@@ -8,10 +8,11 @@ from msgspec.structs import replace
 
 from dynafs.cluster.coordinator.stripes.presence import Presence
 from dynafs.cluster.coordinator.stripes.suspects import AVOIDED_S
+from dynafs.core.quorum import Verdict
 from dynafs.core.ring.fragments import DATA_SLOTS, SLOTS, Place
 from dynafs.core.wire.fragments import FragmentOrigin, pack_fragment
 from dynafs.core.wire.messages.chunks import ReadChunk, StoreChunk
-from dynafs.errors import ChunkUnavailable
+from dynafs.errors import ChunkUnavailable, RingOutdated
 from dynafs.local.ports import Answer
 from tests.support.scripted_chunks import KEY, SIZE_BYTES, UPLOAD, Chunk, turn_code_on
 from tests.support.scripted_nodes import (
@@ -20,8 +21,10 @@ from tests.support.scripted_nodes import (
     broken,
     delayed,
     each,
+    lost_write,
     on_nodes,
     outcome_of,
+    refused,
     run_on_nodes,
     served,
     settle,
@@ -56,6 +59,7 @@ async def test_write_counts_as_a_stripe_only_with_all_fragments_and_otherwise_st
     with nodes.script(StoreChunk, **for_pieces(chunk.fragment_ids[-1:], delayed(0.05))):
         tally = await chunk.store()
     assert (chunk.slots(), chunk.copies(), sorted(tally.acked)) == (ALL_SLOTS, [], list(OWNERS))
+    assert tally.verdict is Verdict.MET
 
     for slot, fate in [*((slot, broken) for slot in ALL_SLOTS), (0, silent), (5, silent)]:
         chunk = Chunk(nodes)
@@ -71,6 +75,10 @@ async def test_write_counts_as_a_stripe_only_with_all_fragments_and_otherwise_st
     small = Chunk(nodes, 511)
     await small.store()
     assert small.slots() == []
+
+    with nodes.script(StoreChunk, n2=refused(RingOutdated("a ring that nobody has"))):
+        error = await outcome_of(Chunk(nodes).store())
+    assert (lost_write(error), error.needed, error.failures) == ("not_written", 3, {"n2": RingOutdated.code})
 
     await nodes.renew_ring_without("n1")
     chunk = Chunk(nodes)
@@ -107,11 +115,11 @@ async def test_read_restores_the_fragments_that_it_finds_missing_or_wrong(nodes)
 
     # The reader's own fragments are among the first four that it tries.
     chunk = Chunk(nodes)
-    await chunk.plant_fragments(set(ALL_SLOTS) - {0})
+    await chunk.plant_fragments([1, 2, 3, 4])
     await chunk.plant_fragments([0], pack_fragment(FragmentOrigin(chunk.id, SIZE_BYTES), 0, bytes(256)))
     assert await chunk.read(chunk.holder(0)) == chunk.body
     await settle()
-    assert [(call.node, call.body) for call in nodes.calls(StoreChunk)] == [(chunk.holder(0), chunk.fragments[0])]
+    assert (chunk.holder(0), chunk.fragments[0]) in [(call.node, call.body) for call in nodes.calls(StoreChunk)]
 
 
 @coding
