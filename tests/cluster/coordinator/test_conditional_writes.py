@@ -10,8 +10,8 @@ from dynafs.cluster.coordinator.conditional_write import Turns
 from dynafs.cluster.coordinator.forwarding import Receipt
 from dynafs.core.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.core.quorum import QuorumPolicy
-from dynafs.core.wire.messages.records import PrepareRecord, ReadRecord, StoreRecord
-from dynafs.errors import NotFound, OutcomeUnknown, Overloaded, PreconditionFailed, WriteQuorumLost
+from dynafs.core.wire.messages.records import CommitIf, PrepareRecord, ReadRecord, StoreRecord
+from dynafs.errors import NotFound, OutcomeUnknown, Overloaded, PreconditionFailed, Promised, WriteQuorumLost
 from tests.support.scripted_nodes import (
     DELETED,
     OWNERS,
@@ -26,6 +26,7 @@ from tests.support.scripted_nodes import (
     once,
     outcome_of,
     preceded,
+    refused,
     subsets,
     text_of,
 )
@@ -41,7 +42,10 @@ async def write_if(nodes, key, text, condition, through="n1", policy=STRONG, **o
     """Return the text of the version in the receipt, or the error."""
     version = TOMBSTONE if text == DELETED else draft(text)
     outcome = await outcome_of(nodes[through].committer.commit_if(key, version, condition, policy, **options))
-    return text_of(outcome.version) if isinstance(outcome, Receipt) else outcome
+    if not isinstance(outcome, Receipt):
+        return outcome
+    assert len(outcome.stored_on) >= policy.w
+    return text_of(outcome.version)
 
 
 @on_nodes(nodes=4)
@@ -81,6 +85,13 @@ async def test_of_competing_writes_with_one_condition_exactly_one_succeeds(nodes
         assert [one for one in outcomes if not isinstance(one, PreconditionFailed)] == [await nodes.read(key)], entries
 
 
+@on_nodes(nodes=4)
+async def test_node_without_a_replica_hands_a_preempted_write_to_an_owner_at_once(nodes):
+    with nodes.script(PrepareRecord, by="n4", **each(OWNERS, [refused(Promised(1))])):
+        assert await write_if(nodes, nodes.key(), "new", IF_ABSENT, "n4") == "new"
+    assert nodes.asked(CommitIf) == ["n1"]
+
+
 @on_nodes()
 async def test_waiting_writes_share_a_version_only_if_it_was_found_after_they_began(nodes):
     key = nodes.key()
@@ -88,6 +99,11 @@ async def test_waiting_writes_share_a_version_only_if_it_was_found_after_they_be
     await asyncio.gather(*(write_if(nodes, key, "new", IF_ABSENT) for _ in range(6)))
     assert len(nodes.calls(ReadRecord)) <= 4
     assert not nodes.calls(PrepareRecord)
+
+    other = nodes.key()
+    queue = [("x", if_match("none")), ("a", IF_ABSENT), ("b", if_match("a"))]
+    _, *written = await asyncio.gather(*(write_if(nodes, other, *write) for write in queue))
+    assert written == ["a", "b"]
 
     waiting = []
 
