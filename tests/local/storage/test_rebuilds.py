@@ -7,6 +7,7 @@ import pytest
 
 from dynafs.core.files.layout import SLICE_SIZE_BYTES
 from dynafs.core.ring.keyspace import LEAF_COUNT
+from dynafs.local.storage.foreign_parts import foreign_segment
 from dynafs.local.storage.recovery import PAGE_SIZE_BYTES, forget_places, rebuild, recover
 from dynafs.sim.environment.medium import PlatterIndex
 from tests.support.storage.contents import UPLOAD, put
@@ -91,3 +92,16 @@ async def test_bad_sector_costs_only_its_own_chunk_and_another_error_stops_the_s
     make_unreadable(file, 1, errno.ENOMEM)
     with pytest.raises(OSError, match="ENOMEM"):
         recover(PlatterIndex(machine.platter), machine.disk.segments)
+
+
+@virtually
+async def test_file_is_foreign_only_if_intact_headers_lead_to_other_chunks():
+    machine, other = Machine(), Machine()
+    for body, other_body in [(b"first", b"FIRST"), (b"second", b"SECOND")]:
+        await put(machine.store, body)
+        await put(other.store, other_body)
+    own = machine.file(1)
+    first_entry = own[: own.index(b"first") + len(b"first")]
+    for contents, foreign in [(own, None), (first_entry, None), (bytes(len(own)), None), (other.file(1), 1)]:
+        machine.replace_file(1, contents)
+        assert foreign_segment(machine.disk.index, machine.disk.segments) == foreign, contents
