@@ -41,6 +41,8 @@ class Opening(NamedTuple):
 
 def openings(bucket: str, policy: Policy) -> list[Opening]:
     """Return the statements that may allow a request without a key. A Deny can still refuse it."""
+    if not policy.is_readable:  # it denies everything, and its text has other statements
+        return []
     found = []
     for statement, written in zip(policy.statements, _listed(json.loads(policy.text)["Statement"]), strict=True):
         if actions := dict.fromkeys(one.permission for one in _visitor_actions(bucket, statement)):

@@ -205,3 +205,9 @@ def test_closed_policy_loses_first_its_indentation_and_then_its_openings_to_fit_
     assert closed(sid) == (text_of(sid, compact, narrowed), set())
     text, removed = closed(sid + "x")
     assert (json.loads(text), removed) == (json.loads(text_of(sid + "x", compact)), {1})
+
+
+def test_policy_that_only_a_later_release_understands_opens_nothing():
+    policy = stored_policy(document(statement(), statement(Future="element")), "demo")
+    assert not policy.is_readable
+    assert (openings("demo", policy), opens_files("demo", policy)) == ([], False)
