@@ -8,7 +8,7 @@ head carries a note until it has, and readers apply that note themselves.
 
 Alternatives: see docs/internals/versioning.md.
 
-Tested by tests/suites/versions, and by the simulator's checker of version histories.
+Tested by tests/core/files/history and tests/suites/versions, and by the simulator's checker of version histories.
 
 Every path that could end a locked version has a guard:
 
