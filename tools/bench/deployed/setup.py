@@ -1,4 +1,4 @@
-"""The options and the set-up that `bench deployed`, `bench shared` and `bench failures` have in common."""
+"""The options and the set-up that `bench deployed`, `mixed`, `shared` and `failures` have in common."""
 
 import argparse
 import sys

@@ -63,6 +63,9 @@ class Site(NamedTuple):
 class Store(ABC):
     """The nodes of one system. Clients talk to the first, or to nginx."""
 
+    #: whether it starts without its objects after a change between TLS and plain HTTP
+    is_emptied_by_restart = False
+
     def __init__(self, name: str, site: Site, number: int) -> None:
         """number: differs between the stores of a run."""
         self.name, self.site, self.number = name, site, number
@@ -72,6 +75,8 @@ class Store(ABC):
         self.signer, self.authority, self.url = minio_cluster.SIGNER, site.certificate, ""
         #: whether nginx has taken TLS over
         self.is_proxied = False
+        #: whether the nodes serve plain HTTP, to nginx or to the clients
+        self.is_plain = False
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
         #: {name of a process: its command and variables}
         self._commands: dict[str, tuple[Sequence[str], Mapping[str, str] | None]] = {}
@@ -104,15 +109,16 @@ class Store(ABC):
     @property
     def scheme(self) -> str:
         """Of the nodes themselves."""
-        return "http" if self.is_proxied else "https"
+        return "http" if self.is_plain else "https"
 
     def pids(self) -> list[int]:
         """Return the processes of the nodes."""
         return [process.pid for name, process in self._processes.items() if name != "nginx"]
 
-    def start(self, *, is_proxied: bool) -> None:
+    def start(self, *, is_proxied: bool, is_plain: bool = False) -> None:
         """Start the store, and wait until it serves the object `small`. Raises CaseFailed and OSError."""
         self.is_proxied = is_proxied
+        self.is_plain = is_plain or is_proxied
         host, ports = self.start_nodes()
         self._ports = ports
         self.url = f"{self.scheme}://{host}:{ports[0]}"

@@ -19,7 +19,6 @@ DYNAFS_HTTP_PORT = 8080
 FAST_REQUESTS, ALL_REQUESTS = "dynafs_http_fast_path_requests_total", "dynafs_http_requests_total"
 #: From "Behind a proxy" in networks.md.
 BEHIND_PROXY = (
-    "--plain-http",
     *("--set", "http.connections_per_address_max=0"),
     *("--set", 'http.trusted_proxies=["127.0.0.1"]'),
 )
@@ -35,7 +34,7 @@ class Dynafs(Store):
         self._token, self._scrapes = "", 0
 
     def start_nodes(self) -> tuple[str, list[int]]:
-        self.authority = self.site.certificate if self.is_proxied else self.folder / "n0/ca.pem"
+        self.authority = self.site.certificate if self.is_plain else self.folder / "n0/ca.pem"
         if self._token:
             for node in range(self.site.nodes):
                 self._serve(node)
@@ -67,7 +66,11 @@ class Dynafs(Store):
             f"serve --data n{node} --name n{node} --advertise {HOSTS[node]} --port-offset {self._offsets[node]} "
             f"--set node.zone=z{node} --set peers.seal=always"
         )
-        words = [*DYNAFS, *line.split(), *options, *(BEHIND_PROXY if self.is_proxied else ())]
+        words = [*DYNAFS, *line.split(), *options]
+        if self.is_plain:
+            words.append("--plain-http")
+        if self.is_proxied:
+            words += BEHIND_PROXY
         self.spawn(f"n{node}", words, self._code)
 
     def _command(self, line: str) -> str:
@@ -124,13 +127,13 @@ class MinIO(Store):
     """One drive without parity, or a drive per node with the default parity: 2+1 shards, 2+2 or 3+3."""
 
     def home(self, node: int) -> Path:
-        return self.folder / self.scheme / f"n{node}"
+        return self.folder / ("proxied" if self.is_proxied else "direct") / f"n{node}"
 
     def start_nodes(self) -> tuple[str, list[int]]:
         ports = [free_port() for _ in range(self.site.nodes)]
         urls = [f"{self.scheme}://{HOSTS[0]}:{port}{self.home(node)}" for node, port in enumerate(ports)]
         drives = urls if ports[1:] else [str(self.home(0))]
-        tls = [] if self.is_proxied else ["--certs-dir", str(self.site.certificate.parent)]
+        tls = [] if self.is_plain else ["--certs-dir", str(self.site.certificate.parent)]
         for node, port in enumerate(ports):
             words = ["minio", "server", *tls, "--address", f":{port}", *drives]
             self.spawn(f"n{node}", words, minio_cluster.environment(self.folder))
@@ -174,12 +177,13 @@ class Garage(Store):
 class SeaweedFS(Store):
     """One node. It does not sync each write."""
 
+    is_emptied_by_restart = True
     _command: SeaweedFSCommand | None = None
 
     def start_nodes(self) -> tuple[str, list[int]]:
         self._command, data = SeaweedFSCommand(), self.folder / self.scheme
         data.mkdir()
-        tls = [] if self.is_proxied else [f"-s3.cert.file={self.site.certificate}", f"-s3.key.file={self.site.key}"]
+        tls = [] if self.is_plain else [f"-s3.cert.file={self.site.certificate}", f"-s3.key.file={self.site.key}"]
         key = {"AWS_ACCESS_KEY_ID": self.signer.key_id, "AWS_SECRET_ACCESS_KEY": self.signer.secret}
         self.spawn("n0", ["weed", *self._command.arguments(data), *tls], key)
         return "127.0.0.1", [self._command.s3_port]
