@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Count the Python calls that three nodes make for one small request, or a node that is alone.
 
-    tools/dev bench calls [--functions CASE]
+    tools/dev bench calls [--functions CASE ...]
 
 The count covers calls of and by dynafs's own functions, in all threads; resuming a coroutine is a call too. Requests
 are sent one at a time, so each has its own commit. Each function counts with its minimum over a series, which
@@ -12,6 +12,7 @@ import argparse
 import asyncio
 import logging
 import os
+import random
 import sys
 import tempfile
 import threading
@@ -31,15 +32,18 @@ import dynafs
 from dynafs.cluster.membership import rollback_watch
 from dynafs.core.access import AccessKey
 from dynafs.core.files import FileName
+from dynafs.core.wire.records import decode_record
 from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port
 from tools.bench.s3_requests import BUCKET, Signer
 
-APIS, METHODS = ("native", "s3", "presigned"), ("put", "get")
-CLUSTER_CASES = [f"{api}-{method}" for api in APIS for method in METHODS]
-ALONE_CASES = [f"presigned-{method}-alone" for method in METHODS]
+#: A case is API-METHOD, for 4 KiB unless it says 100k. It uses the objects of the last PUT of its API and size.
+_SMALL = [f"{api}-{method}" for api in ("native", "s3", "presigned") for method in ("put", "get")]
+_MORE = ["s3-put-100k", "s3-get-100k", "s3-head-100k", "s3-delete"]
+CLUSTER_CASES = _SMALL + _MORE
+ALONE_CASES = [f"{case}-alone" for case in ("presigned-put", "presigned-get", "s3-put", *_MORE)]
 CASES = CLUSTER_CASES + ALONE_CASES
-REQUESTS, BODY = 15, bytes(range(256)) * 16
+REQUESTS = 15
 #: Longer than free space and read orders are cached, so that a fast machine renews them as often as a slow one.
 PAUSE_S = 0.025
 SIGNER = Signer("counter", "a-secret-for-counting-calls")
@@ -90,36 +94,41 @@ def _request(api: str, method: str, url: str, body: bytes) -> bytes:
     return "\r\n".join(lines).encode() + body
 
 
-async def _read_response(reader: asyncio.StreamReader) -> None:
+async def _read_response(reader: asyncio.StreamReader, method: str) -> None:
     head = (await reader.readuntil(b"\r\n\r\n")).decode()
-    body = await reader.readexactly(int(head.partition("Content-Length: ")[2].split()[0]))
+    length = head.partition("Content-Length: ")[2].partition("\r")[0]
+    body = await reader.readexactly(int(length) if length and method != "head" else 0)
     if not head.startswith("HTTP/1.1 20"):
         raise RuntimeError(f"a request failed: {head} {body!r}")
 
 
 async def _typical(cluster: LocalCluster, profiler: Profiler, case: str, base: str) -> Counter[CodeType]:
     api, method, *_ = case.split("-")
+    size_bytes = 100_000 if "100k" in case else 4096
     reader, writer = await asyncio.open_connection("127.0.0.1", urlsplit(base).port)
     seen = []
     with closing(writer):
         for number in range(REQUESTS):
-            name = FileName.parse(BUCKET, f"{api}/{number}")
-            request = _request(api, method.upper(), f"{base}/{name}", BODY if method == "put" else b"")
+            name = FileName.parse(BUCKET, f"{api}/{size_bytes}/{number}")
+            # Other bytes each time, since a chunk is stored only once.
+            body = random.Random(number).randbytes(size_bytes) if method == "put" else b""
+            request = _request(api, method.upper(), f"{base}/{name}", body)
             await asyncio.sleep(PAUSE_S)
             key, profiler.calls = name.key, []
             with profiler.in_this_thread():
                 writer.write(request)
-                await _read_response(reader)
-            await _finish(cluster, profiler, key)
+                await _read_response(reader, method)
+            await _finish(cluster, profiler, key, is_deleted=method == "delete")
             seen.append(Counter(profiler.calls))
     return +Counter({code: min(calls[code] for calls in seen) for code in chain(*seen)})
 
 
-async def _finish(cluster: LocalCluster, profiler: Profiler, key: bytes) -> None:
+async def _finish(cluster: LocalCluster, profiler: Profiler, key: bytes, *, is_deleted: bool) -> None:
     """Record the rest of a request: the last copy is stored after the response, and then confirmed."""
     is_stored = False
     while not is_stored:
-        is_stored = all(node.store.read_record(key) for node in cluster.nodes.values())
+        records = [decode_record(node.store.read_record(key)) for node in cluster.nodes.values()]
+        is_stored = all(bool(record.files) != is_deleted for record in records)
         with profiler.in_this_thread():
             for _ in range(5):
                 await asyncio.sleep(0.001)
@@ -152,12 +161,14 @@ async def _count(cluster: LocalCluster, peers: tuple[str, ...], cases: list[str]
 def main() -> None:
     """Print the counts."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--functions", choices=CASES, help="list the functions of one case")
+    parser.add_argument("--functions", nargs="+", choices=CASES, default=[], help="list the functions of these cases")
     chosen = parser.parse_args().functions
     with tempfile.TemporaryDirectory() as folder:
         counts = asyncio.run(count_calls(Path(folder)))
-    for code, count in counts.get(chosen, {}).items():
-        print(f"{count:>5} {code.co_filename.removeprefix(_PACKAGE)} {code.co_qualname}")
+    for case in chosen:
+        print(f"{case}:")
+        for code, count in counts[case].items():
+            print(f"{count:>5} {code.co_filename.removeprefix(_PACKAGE)} {code.co_qualname}")
     for case, calls in counts.items():
         print(f"{calls.total():>5} {case}")
 
