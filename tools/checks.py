@@ -27,6 +27,7 @@ TYPED_TOOLS = (
     "tools/stress/memory.py",
     "tools/bench/minio_cluster.py",
     "tools/bench/mirror.py",
+    "tools/bench/mixed",
     "tools/bench/peers",
     "tools/bench/programs.py",
     "tools/bench/scale",
