@@ -1,7 +1,7 @@
 """Run the benchmarks of the manual, and write its benchmarks.csv and the README's chart.
 
     tools/dev bench figures                    everything; over an hour on two cores
-    tools/dev bench figures --against REV      also pair `bench deployed` with a commit, whose figures are not published
+    tools/dev bench figures --against REV      also pair `deployed` and `mixed` with a commit, which is not published
     tools/dev bench figures one-node crowds    measure these again, and keep the others
 
 Each run's results and tables are kept in .dynafs/figures/COMMIT, so an interrupted command resumes when it is repeated.
@@ -19,7 +19,7 @@ import msgspec
 
 from tools.bench.failures import chart
 from tools.bench.failures.results import Results
-from tools.bench.figures.runs import RUNS, csv_text, saved_path
+from tools.bench.figures.runs import PAIRED, RUNS, csv_text, saved_path
 from tools.checkout import ROOT, git
 
 CSV = ROOT / "dynafs/docs/reference/benchmarks.csv"
@@ -54,7 +54,7 @@ def _measure(name: str, folder: Path, against: str | None) -> None:
     # Otherwise the results of an earlier run would be published after this one has failed.
     saved.unlink(missing_ok=True)
     words = run.command.split()
-    if against and run.benchmark == "deployed":
+    if against and run.benchmark in PAIRED:
         words += ["--against", against]
     print(f"$ tools/dev bench {shlex.join(words)}", flush=True)
     command = [sys.executable, str(ROOT / "tools/dev"), "bench", *words, "--json", str(draft)]
@@ -66,7 +66,7 @@ def _measure(name: str, folder: Path, against: str | None) -> None:
 
 
 def _arguments() -> argparse.Namespace:
-    listing = "".join(f"    {name:<13}bench {run.command}\n" for name, run in RUNS.items())
+    listing = "".join(f"    {name:<19}bench {run.command}\n" for name, run in RUNS.items())
     parser = argparse.ArgumentParser(
         "tools/dev bench figures",
         description=__doc__,
@@ -74,7 +74,9 @@ def _arguments() -> argparse.Namespace:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("runs", nargs="*", metavar="RUN", help="default: those that this commit lacks")
-    parser.add_argument("--against", metavar="REV", help="also measure this commit in `bench deployed`")
+    parser.add_argument(
+        "--against", metavar="REV", help="also measure this commit in `bench deployed` and `bench mixed`"
+    )
     chosen = parser.parse_args()
     if unknown := set(chosen.runs) - set(RUNS):
         parser.error(f"no run {', '.join(sorted(unknown))}; choose from {', '.join(RUNS)}")

@@ -9,6 +9,7 @@ from tools.bench.deployed import results as deployed
 from tools.bench.failures import results as failures
 from tools.bench.links import results as links
 from tools.bench.links.cases import PEAK_MEMORY
+from tools.bench.mixed import results as mixed
 from tools.bench.shared import results as shared
 from tools.bench.shared.crowd_results import CROWD_TITLES, crowd_cells
 
@@ -35,6 +36,20 @@ def deployed_rows(saved: bytes) -> Iterator[Row]:
                 yield Row(job, "event loop, s", store, f"{turn.loop_s:.2f}")
     for store, peak_mib in results.peak_mib.items():
         yield Row("all", "peak memory of a node, MiB", store, str(peak_mib))
+
+
+def mixed_rows(saved: bytes) -> Iterator[Row]:
+    """Yield the medians of each load, with TLS and without."""
+    results = msgspec.json.decode(saved, type=mixed.Results)
+    for scheme, loads in results.turns.items():
+        for load in loads:
+            case = f"{scheme}:{load}"
+            for store, turn in results.medians(scheme, load).items():
+                yield Row(case, "operations per second", store, mixed.figure(turn.operations_per_s))
+                yield Row(case, "processor per operation, ms", store, mixed.figure(turn.cpu_ms))
+                if turn.loop_ms is not None:
+                    yield Row(case, "event loop per operation, ms", store, mixed.figure(turn.loop_ms))
+                yield Row(case, "slowest request, ms", store, f"{turn.slowest_ms:.0f}")
 
 
 def failure_rows(saved: bytes) -> Iterator[Row]:

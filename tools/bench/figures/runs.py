@@ -6,10 +6,12 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from tools.bench.figures.rows import Row, deployed_rows, failure_rows, link_rows, shared_rows
+from tools.bench.figures.rows import Row, deployed_rows, failure_rows, link_rows, mixed_rows, shared_rows
 
 #: Other columns are earlier commits, whose figures are not published.
 STORES = ("dynafs", "dynafs-4+2", "minio", "garage", "seaweedfs")
+#: The benchmarks that also measure the commit of --against.
+PAIRED = ("deployed", "mixed")
 CROWDS = "viewers_*,paused_*,uploaders_200,listers_1000"
 
 
@@ -36,6 +38,8 @@ RUNS = {
     "sites": Run("links sites:put_4k,put_pausing,get_4k,overwrite,put_1m,put_64m,get_64m", 3, link_rows),
     "three-nodes": Run("deployed --nodes 3", 3, deployed_rows),
     "one-node": Run("deployed", 1, deployed_rows),
+    "mixed-three-nodes": Run("mixed --nodes 3", 3, mixed_rows),
+    "mixed-one-node": Run("mixed", 1, mixed_rows),
     "neighbours": Run("shared --seconds 0.5", 1, shared_rows),
     "crowds": Run(f"shared --rounds 1 --neighbours {CROWDS}", 1, shared_rows),
 }
