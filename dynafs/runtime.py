@@ -21,9 +21,10 @@ from dynafs.local.observe.events import get_logger
 from dynafs.local.observe.service_manager import FOUNDING, SEEKING, UNSTAGED, report_end, report_rest, report_status
 from dynafs.local.observe.supervision import cancel_and_wait, on_loop_failure, supervised
 from dynafs.local.storage.directory import name_in
+from dynafs.local.threads.bulk import BulkExecutor
 from dynafs.node import Node
 from dynafs.services import Services
-from dynafs.system import switch_threads_sooner, tame_garbage_collector
+from dynafs.system import tame_garbage_collector
 
 log = get_logger()
 
@@ -71,7 +72,7 @@ async def serve(
     node.status.setting_origins = origins or {}
     waits: list[asyncio.Future[Any]] = [asyncio.create_task(event.wait()) for event in (stopped, restarted)]
     reporting = asyncio.create_task(report_status(lambda: _status_of(node, starting)))
-    switch_threads_sooner()
+    asyncio.get_running_loop().set_default_executor(BulkExecutor(thread_name_prefix="asyncio"))
     # Imports make most objects. With those frozen now, the second call does not stall the first requests.
     tame_garbage_collector()
     starting = asyncio.create_task(node.start())

@@ -4,7 +4,6 @@ import ctypes
 import gc
 import io
 import os
-import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -18,8 +17,6 @@ M_ARENA_MAX = -8
 KEPT_MEMORY_SIZE_BYTES = 32 << 20
 #: Random bytes read per system call. An upload takes 16; a call for each would cost 2 % of a small PUT.
 RANDOM_SIZE_BYTES = 512
-#: Time for which a busy thread keeps the GIL from one that waits for it. Python's default is 5 ms.
-SWITCH_INTERVAL_S = 0.0002
 #: Bytes of failed requests after which reference cycles are collected.
 FAILED_BYTES_MAX = 64 << 20
 #: The share of the time that this may take.
@@ -66,11 +63,6 @@ def keep_freed_memory() -> None:
         libc.mallopt(M_ARENA_MAX, 1)
     except (OSError, AttributeError):
         return  # Not glibc: slower, but correct.
-
-
-def switch_threads_sooner() -> None:
-    """Shorten the event loop's wait for a thread that reads in bulk. It recurs after each system call."""
-    sys.setswitchinterval(SWITCH_INTERVAL_S)
 
 
 @contextmanager

@@ -6,7 +6,6 @@ that the node lacks, since a resync or an upload may still bring it.
 
 import asyncio
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
 from functools import partial
 from itertools import islice
@@ -25,6 +24,7 @@ from dynafs.local.storage.index.read_only_index import ReadOnlyIndex
 from dynafs.local.storage.index.stored import stored_record
 from dynafs.local.storage.index_asides import is_unchecked, mark_checked
 from dynafs.local.storage.remains import Remains
+from dynafs.local.threads.bulk import BulkExecutor
 
 T = TypeVar("T")
 
@@ -42,7 +42,7 @@ class AsideCheck:
         self._store = store
         self._disk = disk
         # One thread, so that no index is closed under a read whose caller was cancelled.
-        self._thread = ThreadPoolExecutor(1, "aside-check")
+        self._thread = BulkExecutor(1, "aside-check")
         asides = map(Path, remains.unchecked_indexes())
         self._tasks = [supervised("check an index that was set aside", partial(self._check, one)) for one in asides]
 

@@ -11,7 +11,6 @@ This module decides when, and how fast. `storage.checkpoints` writes the files.
 
 import asyncio
 from collections.abc import Generator
-from concurrent.futures import ThreadPoolExecutor
 
 from dynafs.background.repair.job_runs import POLL_S, check_not_paused, run_to_end
 from dynafs.cluster.jobs.job import Job, JobRegistry
@@ -24,6 +23,7 @@ from dynafs.local.observe.failures import LASTING, NODE, count_failure, end_fail
 from dynafs.local.ports import Clock, Store
 from dynafs.local.ports.progress import Position
 from dynafs.local.storage.checkpoints import CheckpointWriter
+from dynafs.local.threads.bulk import BulkExecutor
 
 log = get_logger()
 
@@ -272,7 +272,7 @@ class Checkpointer:
         # The index counts twice: it is copied, except for the tables of the previous checkpoint, and then verified.
         job.progress.begin("index", 2 * self._store.index_size_bytes())
         # One thread, so that the cleanup after a cancellation waits for the running step.
-        with ThreadPoolExecutor(1, thread_name_prefix="checkpoint") as thread:
+        with BulkExecutor(1, thread_name_prefix="checkpoint") as thread:
             try:
                 while size_bytes := await loop.run_in_executor(thread, lambda: next(steps, 0)):
                     job.progress.advance(size_bytes)

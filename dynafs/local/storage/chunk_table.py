@@ -109,7 +109,9 @@ class ChunkTable:
         #: the time that the last sync of a segment took
         self._sync_s = 0.0
         self._monotonic_s = worker.monotonic_s
-        self._chunks = CommitLane[ChunkWrite]("chunks", worker, self._commit, take_over=self._duplicates.take_over)
+        self._chunks = CommitLane[ChunkWrite](
+            "chunks", worker, self._commit, take_over=self._duplicates.take_over, is_bulk=_is_bulk
+        )
 
     def _submit(self, write: ChunkWrite) -> asyncio.Future[None]:
         self._chunks.submit(write)
@@ -423,6 +425,11 @@ class ChunkTable:
         await self._duplicates.close()
         self.segments.close()
         self._segments.close()
+
+
+def _is_bulk(write: ChunkWrite) -> bool:
+    """Return whether a write may concern many chunks."""
+    return not write.chunk_id
 
 
 def _is_followed(write: ChunkWrite) -> bool:

@@ -20,12 +20,15 @@ from dynafs.local.observe.events import get_logger
 from dynafs.local.observe.failures import LASTING, REPLICA, UNPROVEN, count_failure, note_missed_write, public_text
 from dynafs.local.observe.supervision import log_bug
 from dynafs.local.storage.disk import Worker
+from dynafs.local.threads.bulk import run_as_bulk
 
 log = get_logger()
 
 #: Maximum size of a batch. Larger ones would delay the first writes for the bytes of the others.
 BATCH_SIZE_BYTES_MAX = 16 << 20
 BATCH_LENGTH_MAX = 1024
+#: A longer batch takes the GIL for milliseconds, and so counts as bulk work.
+SHORT_BATCH_LENGTH_MAX = 64
 #: A deferred write waits for another write for as long as this many commits take, but DEFERRED_S_MAX at most.
 DEFERRED_COMMITS = 16
 DEFERRED_S_MAX = 0.25
@@ -60,6 +63,7 @@ class CommitLane(Generic[P]):
         interval_s: float = 0.0,
         on_settled: Callable[[P, Exception | None], None] | None = None,
         take_over: Callable[[P], bool] | None = None,
+        is_bulk: Callable[[P], bool] = lambda _: False,
     ) -> None:
         """Create the lane and start its thread.
 
@@ -71,6 +75,7 @@ class CommitLane(Generic[P]):
             called if the waiter was cancelled, which does not stop the write.
         take_over: called in the event loop with each committed write. By returning True, it takes on the duty to
             resolve the write's future.
+        is_bulk: whether a write makes its batch bulk work, however short that is.
         """
         self._name = name
         self._worker = worker
@@ -78,6 +83,7 @@ class CommitLane(Generic[P]):
         self._interval_s = interval_s
         self._on_settled = on_settled
         self._take_over = take_over
+        self._is_bulk = is_bulk
         #: when the last commit ended
         self._ended_s = float("-inf")
         self._queue: deque[P] = deque()
@@ -226,7 +232,10 @@ class CommitLane(Generic[P]):
         """Commit a batch, and return the error that failed it, or None."""
         self._commits.inc()
         try:
-            self._commit(batch)
+            if len(batch) > SHORT_BATCH_LENGTH_MAX or any(map(self._is_bulk, batch)):
+                run_as_bulk(self._commit, batch)
+            else:
+                self._commit(batch)
         except DynafsError as error:
             # The log may be on the same full disk.
             with suppress(OSError):

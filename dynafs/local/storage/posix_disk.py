@@ -10,7 +10,6 @@ import tempfile
 import threading
 import time
 from collections.abc import Awaitable, Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from contextvars import Context, copy_context
 from io import RawIOBase
@@ -35,6 +34,7 @@ from dynafs.local.storage.listing import files_in
 from dynafs.local.storage.open_files import open_segments_max
 from dynafs.local.storage.page_cache import has_page, open_without_atime, read_through, start_reading, start_writeback
 from dynafs.local.storage.posix_root import PosixRoot
+from dynafs.local.threads.bulk import BulkExecutor
 
 T = TypeVar("T")
 
@@ -198,7 +198,8 @@ class PosixSegments:
 
     def size_bytes(self, number: int) -> int:
         """Return a segment's size."""
-        return self._file_path(number).stat().st_size
+        # Every append asks, and a Path would cost more than the system call.
+        return os.stat(f"{self._path}/{segment_name(number)}").st_size  # noqa: PTH116
 
     def create(self, number: int) -> PosixFile:
         """Create an empty segment, durably, and open it for writing."""
@@ -328,7 +329,7 @@ class PosixDisk:
         self._refuse_foreign_segments()
         self.root = PosixRoot(directory, position, self.index.checkpoint)
         self._loop = asyncio.get_running_loop()
-        self._readers = ThreadPoolExecutor(READER_THREADS, "store-read", _adopt_context, (copy_context(),))
+        self._readers = BulkExecutor(READER_THREADS, "store-read", _adopt_context, (copy_context(),))
         self.activity = DiskActivity(time.monotonic)
 
     def _refuse_foreign_segments(self) -> None:

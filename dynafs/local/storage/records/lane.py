@@ -70,6 +70,10 @@ class RowWrite:
         return max(sum(len(part.data) for part in self.parts), least_bytes)
 
 
+def _is_bulk(write: RowWrite) -> bool:
+    return bool(write.parts) or write.branch is not None
+
+
 class RecordLane:
     """Writes batches of rows in its thread, with the trees, listing rows and counts that follow from them."""
 
@@ -99,7 +103,9 @@ class RecordLane:
         # Caches of Merkle checksums and usage counts. A batch takes the rows out, and puts them back only on success.
         self._sums = CachedRows[int](disk.index, SUMS_MAX)
         self._counts = CachedRows[list[int]](disk.index, CACHED_ROWS_MAX)
-        lane = CommitLane[RowWrite]("records", disk.worker("records"), self._commit, RECORD_INTERVAL_S, on_settled)
+        lane = CommitLane[RowWrite](
+            "records", disk.worker("records"), self._commit, RECORD_INTERVAL_S, on_settled, is_bulk=_is_bulk
+        )
         self.submit = lane.submit
         self.defer = lane.defer
         self.close = lane.close
@@ -159,7 +165,7 @@ class RecordLane:
         self._sums.put_back(trees.applied())
         self._counts.put_back(counts.applied())
         self._progress.confirm(position)
-        if self._progress.has_new_chunks and any(write.family == "records" for write in writes):
+        if self._progress.has_new_chunks and "records" in [write.family for write in writes]:
             self._progress.mark_new_chunks(position)
         for write in writes:
             # Noting how far a peer's disk has got is no change to report, or idle nodes would keep each other writing.
