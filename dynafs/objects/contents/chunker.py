@@ -1,32 +1,25 @@
 """The chunker: cuts the body of an upload into chunks and stores them while the rest arrives."""
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import NamedTuple, Self
 
-from dynafs.cluster.admission.budget import ByteBudget
 from dynafs.cluster.admission.chunk_buffer import ChunkBuffer, Piece
 from dynafs.cluster.admission.reservation import Client, Reservation
 from dynafs.cluster.coordinator.chunk_reads import ChunkBytes
-from dynafs.cluster.coordinator.chunks import ReplicatedChunks
 from dynafs.cluster.coordinator.commit import UNSTAMPED
 from dynafs.core.files import Manifest, Version, VersionKind
 from dynafs.core.files.file_key import FileKey
 from dynafs.core.files.layout import SLICE_SIZE_BYTES
 from dynafs.core.files.manifest import FILE_CHUNKS_MAX, plan_pages
-from dynafs.core.files.version import ETAG_DIGEST, UPLOAD_ID_SIZE_BYTES, etag_of
+from dynafs.core.files.version import ETAG_DIGEST, etag_of
 from dynafs.core.wire.segments import chunk_id_of
 from dynafs.errors import BodyIncomplete, Overloaded, RequestInvalid
-from dynafs.local.ports import Clock
-from dynafs.local.ports.spool import Spool
-from dynafs.objects.contents.claims import ChunkClaim, Claims
 from dynafs.objects.contents.digests import BodyDigests, ExpectedDigest
-from dynafs.objects.contents.lease import Lease, LeaseTerms
 from dynafs.objects.contents.open_chunk import OpenChunk
 from dynafs.objects.contents.parking import PARKED_SIZE_BYTES_MIN, Parking
-from dynafs.objects.contents.pins import Pins
 from dynafs.objects.contents.publish import WriteTarget
-from dynafs.objects.contents.references import ReferenceNotifier
+from dynafs.objects.contents.upload_chunks import ChunkerServices, UploadChunks
 
 
 class BodyInfo(NamedTuple):
@@ -74,6 +67,12 @@ class UploadPlan(NamedTuple):
         """Return the digests to compute of the body."""
         return BodyDigests(self.body.expected, has_md5=self.body.has_md5_etag)
 
+    @property
+    def is_one_slice(self) -> bool:
+        """Whether the body is announced to fit into one slice, and so into one chunk."""
+        size_bytes = self.body.size_bytes
+        return size_bytes is not None and size_bytes <= min(self.chunk_size_bytes, SLICE_SIZE_BYTES)
+
     def buffer_bytes(self, received_bytes: int = 0) -> int:
         """Return the largest possible size of the slice that starts after `received_bytes`."""
         if self.body.size_bytes is None:
@@ -112,40 +111,20 @@ class UploadPlan(NamedTuple):
         return draft if self.describe is None else self.describe(draft)
 
 
-class ChunkerServices(NamedTuple):
-    """The services and limits that a chunker uses.
-
-    sending: the memory budget for chunks on their way to their owners.
-    chunks_in_flight: how much one upload may have on its way, counted in slices.
-    upload_buffers, spool: the memory budget and the disk space for chunks that are still arriving.
-    """
-
-    chunks: ReplicatedChunks
-    references: ReferenceNotifier
-    clock: Clock
-    sending: ByteBudget
-    inline_limit_bytes: int
-    chunks_in_flight: int
-    lease_terms: LeaseTerms
-    upload_buffers: ByteBudget
-    spool: Spool
-    claims: Claims
-    pins: Pins
-
-
 class Chunker:
     """Cuts one body into chunks and stores up to `chunks_in_flight` of them at a time."""
 
-    def __init__(self, services: ChunkerServices, plan: UploadPlan, reservation: Reservation) -> None:
-        """Begin an upload with a new upload id.
+    def __init__(
+        self, services: ChunkerServices, plan: UploadPlan, chunks: UploadChunks, reservation: Reservation
+    ) -> None:
+        """Prepare for the first bytes of a body.
 
         reservation: the memory for the buffer of the next slice.
         """
         self._services = services
         self._plan = plan
         self._buffer_reservation = reservation
-        self.upload_id = services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
-        self._key = plan.target.name.key
+        self._chunks = chunks
         self._buffer = ChunkBuffer()
         self._chunk = OpenChunk(services.upload_buffers, services.spool, plan.body.client)
         self._parking = Parking(services.upload_buffers, plan.body.client)
@@ -155,9 +134,6 @@ class Chunker:
         self._sends_max = max(fitting - 1, 1)
         self._size_bytes = 0
         self._ids: list[bytes] = []
-        #: ids of all chunks offered to owners, manifest pages included
-        self._all_ids: list[bytes] = []
-        self.lease = Lease(services.lease_terms, services.clock)
         self._renewal: asyncio.Task[None] | None = None
         #: chunks being stored, in the order of the file
         self._sends: dict[asyncio.Task[None], None] = {}
@@ -260,7 +236,7 @@ class Chunker:
             raise RequestInvalid(
                 "body", f"an object has at most {FILE_CHUNKS_MAX} chunks; use a bucket with larger ones"
             )
-        if self.lease.is_due and not is_final:
+        if self._chunks.lease.is_due and not is_final:
             self._renew_in_background()
         while len(self._sends) >= self._sends_max and len(self._sends) >= self._services.chunks.writes_in_flight_min:
             await self._reap(asyncio.FIRST_COMPLETED)
@@ -272,9 +248,9 @@ class Chunker:
             reservation.release()
             raise
         self._ids.append(chunk_id)
-        self._all_ids.append(chunk_id)
+        self._chunks.ids.append(chunk_id)
         self._buffer_reservation.empty()
-        if is_final and len(self._all_ids) == 1:
+        if is_final and len(self._chunks.ids) == 1:
             await self._store(chunk_id, body, checksum, reservation)
             return
         self._unstarted.add(reservation)
@@ -286,12 +262,8 @@ class Chunker:
     async def _store(
         self, chunk_id: bytes, body: ChunkBytes, checksum: int, reservation: Reservation, *, is_followed: bool = False
     ) -> None:
-        chunks = self._services.chunks
-        policy = self._plan.target.policy
         self._unstarted.discard(reservation)
-        await chunks.store(
-            chunk_id, self.upload_id, self._key, body, policy, reservation.release, checksum, is_followed=is_followed
-        )
+        await self._chunks.store(chunk_id, body, checksum, reservation, is_followed=is_followed)
 
     async def _reap(self, until: str) -> None:
         """Wait for chunks being stored; the first failure ends the upload."""
@@ -321,7 +293,8 @@ class Chunker:
         await self._digests.check()
         if is_inline:
             inline = b"".join(rest)
-            return plan.draft(self.upload_id, self._size_bytes, [chunk_id_of(inline)], self._digests, inline=inline)
+            inline_ids = [chunk_id_of(inline)]
+            return plan.draft(self._chunks.upload_id, self._size_bytes, inline_ids, self._digests, inline=inline)
         if rest or self._chunk.size_bytes:
             await self._send(rest, is_final=True)
         ids = tuple(self._ids)
@@ -330,8 +303,8 @@ class Chunker:
             await self._reap(asyncio.FIRST_EXCEPTION)
         if self._renewal is not None:
             await self._renewal
-        await self.lease.renew(self._renew)
-        return plan.draft(self.upload_id, self._size_bytes, ids, self._digests, manifest=manifest)
+        await self._chunks.lease.renew(self._renew)
+        return plan.draft(self._chunks.upload_id, self._size_bytes, ids, self._digests, manifest=manifest)
 
     def _renew_in_background(self) -> None:
         """Start renewing the upload's references in a task, unless a renewal is still running.
@@ -343,23 +316,10 @@ class Chunker:
             if not self._renewal.done():
                 return
             self._renewal.result()
-        self._renewal = asyncio.create_task(self.lease.renew(self._renew))
+        self._renewal = asyncio.create_task(self._chunks.lease.renew(self._renew))
 
-    async def _renew(self) -> None:
-        """Check that all chunks of a long upload are still stored, and renew their references.
-
-        That keeps them from being garbage-collected before the commit.
-        """
-        plan = self._plan
-        ids = tuple(self._all_ids)
-        if self._sends:
-            await asyncio.wait(self._sends)
-        claim = ChunkClaim(self._key, self.upload_id, plan.target.policy, ids, plan.chunk_size_bytes, is_renewal=True)
-        await self._services.claims.secure(claim)
-
-    def abandon(self) -> None:
-        """Release all chunks of an upload that was not committed."""
-        self._services.references.on_abandoned(self._key, self.upload_id, self._all_ids)
+    def _renew(self) -> Awaitable[None]:
+        return self._chunks.renew(self._sends)
 
     async def _manifest(self) -> Manifest:
         size = self._plan.chunk_size_bytes

@@ -48,11 +48,12 @@ class BodyDigests:
             return
         await self._settle()
         if sum(map(len, pieces)) < HANDED_SIZE_BYTES_MIN:
-            self._update(*pieces)
+            self.update(*pieces)
         else:
-            self._running = COMPUTING.run(self._update, *pieces)
+            self._running = COMPUTING.run(self.update, *pieces)
 
-    def _update(self, *pieces: Piece) -> None:
+    def update(self, *pieces: Piece) -> None:
+        """Hash the next bytes in the calling thread. Requires that no `add` is under way."""
         for hasher in self._hashers.values():
             for piece in pieces:
                 feed(hasher, piece)

@@ -178,7 +178,7 @@ class FileGateway:
         """Store an object, and keep its bucket from being deleted meanwhile.
 
         body: what the request declares about the contents, such as their size, type and digests.
-        source: the contents as a stream, or as bytes if they are small enough to be stored inline.
+        source: the contents as a stream, or as bytes if they have the size that `body` declares.
 
         Raises RequestInvalid if the object is too large, and the errors of receiving and committing it, which
         `Uploader.upload` lists.
@@ -186,9 +186,9 @@ class FileGateway:
         planner = self._planner
         protection = planner.protect_bucket(write)
         async with protection as policy:
-            if type(source) is not bytes:
+            if type(source) is not bytes or len(source) > self._uploader.inline_limit_bytes:
                 # A node that is rejoining may decide against encryption by an outdated ring state, and catch up while
-                # the body still streams in. So that decision is checked again before the commit.
+                # the body is being stored. So that decision is checked again before the commit.
                 write = write._replace(recheck=partial(protection.recheck, write.recheck))
             key = None
             if write.encryption or self._keys.keyring.may_be_on:
