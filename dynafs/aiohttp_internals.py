@@ -28,7 +28,7 @@ else:
 
 TESTED_VERSION = "3.14.5"
 _HANDLER_NAMES = (
-    "_buffer_paused", "_close", "_force_close", "_max_msg_queue_size", "_messages", "_parser",
+    "_buffer_paused", "_close", "_force_close", "_max_msg_queue_size", "_messages", "_parser", "_reading_paused",
     "_pause_reading_for_buffer", "_read_bufsize", "_resume_reading_for_buffer",
     "_keepalive_handle", "_loop", "_process_keepalive",
 )  # fmt: skip
@@ -148,6 +148,11 @@ class HandlerInternals(RequestHandler):
     def drops_data(self) -> bool:
         """Whether aiohttp ignores what arrives, because the connection is closing."""
         return self._close or self._force_close
+
+    @property
+    def is_parser_paused(self) -> bool:
+        """Whether the parser waits for room in a body's stream, and so may not have seen all that it was given."""
+        return self._reading_paused
 
     @property
     def held_parser(self) -> object:

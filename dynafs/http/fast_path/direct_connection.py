@@ -6,18 +6,19 @@ request then falls back to the general path and starts over.
 
 Rule: a request takes the fast path only if every byte before it belongs to a complete request, so that aiohttp's parser
 is idle, and if no other request awaits its response. Data that arrives meanwhile is buffered and parsed afterwards, so
-responses keep the order of their requests. The body of a fast-path write stays in that buffer until the write has its
-response, so that aiohttp can still be given the whole request.
+responses keep the order of their requests. The body of a fast-path write stays in that buffer until it is handed over,
+so that aiohttp can still be given the whole request.
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from aiohttp import web
 from aiohttp.http import StreamWriter
 
 from dynafs.aiohttp_internals import Parsed
+from dynafs.cluster.admission.chunk_buffer import PIECE_SIZE_BYTES_MIN
 from dynafs.cluster.admission.tickets import Metered
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outlet import Data
@@ -40,7 +41,6 @@ class DirectConnection(ClientConnection):
 
     __slots__ = (
         "_arrival",
-        "_body_size_bytes",
         "_direct",
         "_exchange",
         "_frontend",
@@ -57,6 +57,7 @@ class DirectConnection(ClientConnection):
         "_skipped_method",
         "_take",
         "_unparsed",
+        "_unparsed_bytes",
         "_wanted_bytes",
     )
 
@@ -80,13 +81,12 @@ class DirectConnection(ClientConnection):
         #: The task that serves the current fast-path request, if there is one.
         self._direct: asyncio.Task[None] | None = None
         #: The bytes received since that request began: the rest of its body, or pipelined requests.
-        self._unparsed = b""
+        self._unparsed: list[bytes] = []
+        self._unparsed_bytes = 0
         #: How many bytes of `_unparsed` the handler has asked for. Reading pauses beyond that.
         self._wanted_bytes = 0
         #: Wakes the handler when those bytes have arrived.
         self._arrival: asyncio.Future[None] | None = None
-        #: How many bytes of `_unparsed` are known to belong to the request's body.
-        self._body_size_bytes = 0
         #: Whether the fast path has sent 100 Continue for the current request.
         self._has_invited = False
         #: Whether the rate limits have counted the request that has just fallen back.
@@ -107,12 +107,12 @@ class DirectConnection(ClientConnection):
     def data_received(self, data: bytes) -> None:
         """Buffer the data if a fast-path request is running; otherwise start one, or pass the data to aiohttp."""
         if self._direct is not None:
-            self._unparsed += data
-            if len(self._unparsed) < self._wanted_bytes:
+            self._buffer(data)
+            if self._unparsed_bytes < self._wanted_bytes:
                 self.dates.note_sending()
             elif self._arrival is not None and not self._arrival.done():
                 self._arrival.set_result(None)
-            if len(self._unparsed) > self._wanted_bytes and self.transport is not None:
+            if self._unparsed_bytes > self._wanted_bytes and self.transport is not None:
                 self._is_reading_paused = True
                 self.transport.pause_reading()
             return
@@ -128,6 +128,14 @@ class DirectConnection(ClientConnection):
                     return
                 self._skip_count -= 1
         self._parse(data)
+
+    def _buffer(self, data: bytes) -> None:
+        """Keep data that has followed a fast-path request. Many tiny pieces would take far more than their bytes."""
+        self._unparsed_bytes += len(data)
+        if self._unparsed and len(self._unparsed[-1]) < PIECE_SIZE_BYTES_MIN:
+            self._unparsed[-1] += data
+        else:
+            self._unparsed.append(data)
 
     def invite_body(self) -> None:
         """Send 100 Continue for the current fast-path request."""
@@ -148,21 +156,24 @@ class DirectConnection(ClientConnection):
         self._is_rate_counted = False
         return is_counted
 
-    async def following(self, size_bytes: int) -> bytes:
+    async def following(self, size_bytes: int) -> Sequence[bytes]:
         """Wait until at least `size_bytes` have followed the data that began the current fast-path request.
 
         Returns all that has followed, without consuming it. The caller must set a timeout.
         """
         self._wanted_bytes = size_bytes
-        while len(self._unparsed) < size_bytes:
+        while self._unparsed_bytes < size_bytes:
             self._read_on()
             self._arrival = self.loop.create_future()
             await self._arrival
         return self._unparsed
 
     def end_body(self, size_bytes: int) -> None:
-        """Mark the first `size_bytes` of the buffer as request body, to be dropped once the fast path has responded."""
-        self._body_size_bytes = size_bytes
+        """Drop the first `size_bytes` of the buffer: the body of a request that can no longer fall back."""
+        rest = b"".join(self._unparsed)[size_bytes:] if self._unparsed_bytes > size_bytes else b""
+        self._unparsed = [rest] if rest else []
+        self._unparsed_bytes = len(rest)
+        self._wanted_bytes = 0
 
     def _parse(self, data: bytes) -> None:
         """Pass data to aiohttp's parser, and note whether it ends on a request boundary."""
@@ -174,8 +185,9 @@ class DirectConnection(ClientConnection):
         previous_size_bytes = previous_payload.total_bytes
         super().data_received(data)
         payload = self._payload
-        if not data and payload is previous_payload:
-            return  # aiohttp calls with no data to resume its parser after a body was read
+        if not data and payload is previous_payload:  # aiohttp resumes its parser, because a body was read
+            self._pass_eof()
+            return
         if payload is previous_payload:
             body_end = payload.total_bytes - previous_size_bytes
         else:
@@ -210,8 +222,7 @@ class DirectConnection(ClientConnection):
             if not is_sent:
                 return
         self._direct = None
-        body_size_bytes = self._body_size_bytes
-        self._body_size_bytes = self._wanted_bytes = 0
+        self._wanted_bytes = 0
         if response is None:
             self._become_idle(has_more=True)
             self._is_rate_counted = request.is_rate_counted
@@ -219,7 +230,6 @@ class DirectConnection(ClientConnection):
             return
         self._has_invited = False
         self._next_skip_count = 0
-        self._unparsed = self._unparsed[body_size_bytes:]
         self._become_idle(has_more=bool(self._unparsed))
         if self._is_closing or (self._is_half_closed and not self._unparsed):
             self.force_close()
@@ -235,7 +245,11 @@ class DirectConnection(ClientConnection):
         self._skipped_method = data.partition(b" ")[0]
         self._parse(data)
         self._resume()
-        if self._is_half_closed:
+        self._pass_eof()
+
+    def _pass_eof(self) -> None:
+        """Tell aiohttp of an EOF that came during a fast-path request, once it has parsed all that came before."""
+        if self._is_half_closed and not self.is_parser_paused:
             self.eof_received()
 
     async def _drain(self) -> bool:
@@ -255,8 +269,9 @@ class DirectConnection(ClientConnection):
 
     def _resume(self) -> None:
         """Resume reading, and process the data that was buffered during the last fast-path request."""
-        data = self._unparsed
-        self._unparsed = b""
+        data = b"".join(self._unparsed)
+        self._unparsed = []
+        self._unparsed_bytes = 0
         self._read_on()
         if data and self.transport is not None:
             self.data_received(data)
@@ -305,7 +320,8 @@ class DirectConnection(ClientConnection):
         """Drop the idle timer and the buffer, and stop counting toward the node's connection limit."""
         if self._idle_timer is not None:
             self._idle_timer.cancel()
-        self._unparsed = b""
+        self._unparsed = []
+        self._unparsed_bytes = 0
         super().connection_lost(exc)
 
 

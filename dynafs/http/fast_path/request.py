@@ -7,10 +7,13 @@ it gets its response here, even if it fails, so it is never carried out twice.
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from aiohttp import HttpVersion11, web
 
+from dynafs.cluster.admission.budget import ByteBudget
+from dynafs.cluster.admission.reservation import Client, Reservation
+from dynafs.core.files.layout import SLICE_SIZE_BYTES
 from dynafs.errors import BodyIncomplete, DynafsError
 from dynafs.http.fast_path.header_section import FastHead
 from dynafs.http.fast_path.loaded_body import LoadedBody
@@ -19,14 +22,53 @@ from dynafs.http.fast_path.writes import chunked_body
 from dynafs.http.recording.record import Delivery, Subject, is_refusal
 from dynafs.http.request import Frontend, GeneralPathNeeded, Request
 from dynafs.local.observe import metrics
+from dynafs.local.threads.pool import HANDED_SIZE_BYTES_MIN, compute
 
 if TYPE_CHECKING:
     from dynafs.http.fast_path.direct_connection import DirectConnection
 
-#: A body is buffered outside the memory budget for uploads until it is complete. aiohttp buffers more than this.
-BODY_SIZE_BYTES_MAX = 64 << 10
+#: Of the contents of a write.
+BODY_SIZE_BYTES_MAX = SLICE_SIZE_BYTES
+#: Contents up to this size are buffered outside the memory budget for uploads. aiohttp buffers more than this.
+UNBUDGETED_SIZE_BYTES_MAX = 64 << 10
+#: Larger ones reserve their memory before they arrive. So that slow clients cannot use that to fill the budget, they
+#: stay on the fast path only while no more than this share of it is in use.
+BUDGET_SHARE_MAX = 2 / 5
+#: What the framing and the trailers of a chunked body may add to its contents.
+FRAMING_SIZE_BYTES_MAX = 64 << 10
 #: A write whose body takes longer falls back to the general path, which enforces the limits on slow clients.
 BODY_WAIT_S = 0.25
+
+
+class Incoming(NamedTuple):
+    """What a handler knows of the body of a write.
+
+    decode: checks the complete body and returns its contents, or raises DynafsError. It may run in a thread.
+    size_bytes: the announced size of the contents.
+    memory, client: the budget for uploads, and whom its bytes are reserved for.
+    """
+
+    decode: Callable[[bytes], bytes] = bytes
+    size_bytes: int = 0
+    memory: ByteBudget | None = None
+    client: Client | None = None
+
+    def check_room(self) -> None:
+        """Raise GeneralPathNeeded unless the budget is mostly free."""
+        memory = self.memory
+        if memory is None or memory.held_bytes + self.size_bytes > BUDGET_SHARE_MAX * memory.size_bytes:
+            raise GeneralPathNeeded
+
+    def reserve(self) -> Reservation:
+        """Reserve the memory of the contents without waiting. Raises GeneralPathNeeded."""
+        self.check_room()
+        reservation = None if self.memory is None else self.memory.try_take(self.size_bytes, self.client)
+        if reservation is None:
+            raise GeneralPathNeeded
+        return reservation
+
+
+_PLAIN = Incoming()
 
 
 class FastRequest(Request):
@@ -59,21 +101,35 @@ class FastRequest(Request):
             return False
         return self._is_write or is_refusal(status, error)
 
-    def hand_over(self, decode: Callable[[bytes], bytes] = bytes) -> AsyncIterator[bytes] | bytes:
+    def hand_over(self, incoming: Incoming = _PLAIN) -> AsyncIterator[bytes] | bytes:
         """Return the object's contents: as bytes if they came with the headers, or as a stream that waits for them.
 
-        decode: checks the complete body and returns its contents, or raises DynafsError.
+        Raises GeneralPathNeeded if memory is scarce, and what `incoming.decode` raises.
         """
-        if self._head.missing_bytes != 0 or "Expect" in self.headers:
-            return self._stream_contents(decode)
-        contents = decode(self._head.body)
+        if self._head.missing_bytes != 0 or "Expect" in self.headers or incoming.size_bytes >= HANDED_SIZE_BYTES_MIN:
+            return self._stream_contents(incoming)
+        if incoming.size_bytes > UNBUDGETED_SIZE_BYTES_MAX:
+            incoming.check_room()
+        contents = incoming.decode(self._head.body)
         self.is_handed_over = True
         return contents
 
-    async def _stream_contents(self, decode: Callable[[bytes], bytes]) -> AsyncIterator[bytes]:
-        """Send 100 Continue if the client expects it, wait for the body, and yield its contents in one piece.
+    async def _stream_contents(self, incoming: Incoming) -> AsyncIterator[bytes]:
+        """Wait for the body, and yield its contents in one piece.
 
         A generator runs only when it is read, so a write that is rejected earlier never gets 100 Continue.
+        """
+        if incoming.size_bytes <= UNBUDGETED_SIZE_BYTES_MAX:
+            contents = await self._receive_contents(incoming)
+        else:
+            # The uploader reserves the memory of what is yielded.
+            with incoming.reserve():
+                contents = await self._receive_contents(incoming)
+        if contents:
+            yield contents
+
+    async def _receive_contents(self, incoming: Incoming) -> bytes:
+        """Send 100 Continue if the client expects it, and return the contents once the body is complete.
 
         Raises BodyIncomplete after `BODY_WAIT_S`.
         """
@@ -81,19 +137,19 @@ class FastRequest(Request):
             self.client.invite_body()
         try:
             async with asyncio.timeout(BODY_WAIT_S):
-                whole, end = await self._receive_body()
+                whole, end = await self._receive_body(incoming.size_bytes)
         except TimeoutError:
             raise BodyIncomplete("the body broke off") from None
-        self.client.end_body(end)
         self.received_bytes = len(whole)
-        contents = decode(whole)
+        contents = await compute(len(whole), incoming.decode, whole)
+        self.client.end_body(end)
         self.is_handed_over = True
-        if contents:
-            yield contents
+        return contents
 
-    async def _receive_body(self) -> tuple[bytes, int]:
+    async def _receive_body(self, contents_bytes: int) -> tuple[bytes, int]:
         """Wait for the complete body, and remove any chunked transfer encoding.
 
+        contents_bytes: the announced size of the contents, which the body has at least.
         Returns the body, and how many of its bytes on the wire arrived later than the data with the headers.
 
         Raises BodyIncomplete for a chunked body that the fast path cannot handle.
@@ -101,13 +157,16 @@ class FastRequest(Request):
         first = self._head.body
         missing_bytes = self._head.missing_bytes
         if missing_bytes is not None:  # the request has a Content-Length
-            rest = await self.client.following(missing_bytes)
-            return first + rest[:missing_bytes], missing_bytes
-        rest = b""
-        while (found := chunked_body(first + rest)) is None:
-            if len(first) + len(rest) > 2 * BODY_SIZE_BYTES_MAX:
+            data = b"".join([first, *await self.client.following(missing_bytes)])
+            return data[: len(first) + missing_bytes], missing_bytes
+        wanted_bytes = max(contents_bytes - len(first), 0)
+        while True:
+            data = b"".join([first, *await self.client.following(wanted_bytes)])
+            if (found := chunked_body(data)) is not None:
+                break
+            if len(data) > contents_bytes + FRAMING_SIZE_BYTES_MAX:
                 raise BodyIncomplete("the body is longer than announced")
-            rest = await self.client.following(len(rest) + 1)
+            wanted_bytes = len(data) - len(first) + 1
         body, end = found
         if end < len(first):
             raise BodyIncomplete("another request came in the same piece")

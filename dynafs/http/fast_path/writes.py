@@ -1,4 +1,4 @@
-"""Fast-path writes: requests that store a small file or delete one, and whose head comes in one piece of data.
+"""Fast-path writes: requests that store a file of up to 1 MiB or delete one, and whose head comes in one piece.
 
 The problem and the rule are those of fast-path reads. A native write has at most a condition, and its body comes with
 its head. Most S3 clients send the body apart from it, some only after 100 Continue, and boto3 with TLS in chunks.
@@ -30,8 +30,8 @@ _S3 = SectionParser()
 #: Other forms of the number may mean something else to other parsers.
 _LENGTH = re.compile("0|[1-9][0-9]{0,8}")
 _CHUNK_LINE = re.compile(rb"(0|[1-9A-Fa-f][0-9A-Fa-f]{0,5})\r\n")
-#: Of a body in chunks of HTTP, which is searched again whenever more of it arrives.
-CHUNKS_MAX = 16
+#: Of a body in chunks of HTTP, which is searched again whenever more of its end arrives. A MiB may have 64.
+CHUNKS_MAX = 80
 
 
 def parse_native_write(data: bytes, head_size_bytes_max: int) -> FastHead | None:
@@ -86,7 +86,7 @@ def chunked_body(data: bytes) -> tuple[bytes, int] | None:
 
     Raises BodyIncomplete if it has too many chunks, or has chunk extensions or trailers.
     """
-    chunks: list[bytes] = []
+    chunks: list[memoryview] = []
     at = 0
     while len(chunks) < CHUNKS_MAX:
         if (line := _CHUNK_LINE.match(data, at)) is None:
@@ -98,7 +98,7 @@ def chunked_body(data: bytes) -> tuple[bytes, int] | None:
             return None
         if not data.startswith(b"\r\n", stop):
             break
-        chunks.append(data[line.end() : stop])
+        chunks.append(memoryview(data)[line.end() : stop])
         at = stop + 2
         if not chunks[-1]:
             return b"".join(chunks), at

@@ -1,4 +1,4 @@
-"""Which S3 requests take the fast path: reads, listings, PUTs of inline objects, and deletes that name no version."""
+"""Which S3 requests take the fast path: reads, listings, PUTs of up to 1 MiB, and deletes that name no version."""
 
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -39,7 +39,6 @@ class S3FastPath:
         self._hosts = hosts
         self._serve = serve
         self._head_size_bytes_max = head_size_bytes_max(services.settings.http)
-        self._body_size_bytes_max = min(BODY_SIZE_BYTES_MAX, services.settings.cluster.inline_limit_bytes)
 
     def take(self, data: bytes) -> Taken | None:
         """Return the fast-path request that these bytes begin, None when they are anything else."""
@@ -48,7 +47,7 @@ class S3FastPath:
         elif self._services.local_nodes.is_founding:
             return None
         else:
-            head = parse_s3_write(data, self._head_size_bytes_max, self._body_size_bytes_max)
+            head = parse_s3_write(data, self._head_size_bytes_max, BODY_SIZE_BYTES_MAX)
         if head is None or self._services.status.is_provisioning:
             return None
         try:

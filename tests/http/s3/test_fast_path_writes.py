@@ -1,10 +1,11 @@
-"""Small PUTs, which pass by aiohttp: the same responses, files and audit entries as in the general way."""
+"""PUTs of up to 1 MiB, which pass by aiohttp: the same responses, files and audit entries as in the general way."""
 
 import asyncio
 import re
 from base64 import b64encode
 from contextlib import suppress
 from hashlib import md5
+from random import Random
 from urllib.parse import urlsplit
 from zlib import crc32
 
@@ -16,7 +17,7 @@ from urllib3.util import wait_for_read
 
 from dynafs.errors import BodyIncomplete
 from dynafs.http.exchange import Exchange
-from dynafs.http.fast_path.writes import chunked_body, parse_s3_write
+from dynafs.http.fast_path.writes import CHUNKS_MAX, chunked_body, parse_s3_write
 from tests.support.native.fast_path import (
     HOST,
     KIB,
@@ -30,9 +31,10 @@ from tests.support.native.fast_path import (
 )
 from tests.support.s3.raw_requests import Raw, head_of, signed
 from tests.support.s3.servers import DOMAIN, native
-from tests.support.waiting import WAIT_S_MAX
+from tests.support.waiting import WAIT_S_MAX, until
 
 BODY = b"some\r\n\r\ncontents"
+LARGEST = Random(1).randbytes(1024 * KIB)
 EXPECT = {"Expect": "100-continue"}
 CRC32 = b64encode(crc32(BODY).to_bytes(4)).decode()
 FRAMED = b"%x\r\n%s\r\n0\r\nx-amz-checksum-crc32:%s\r\n\r\n" % (len(BODY), BODY, CRC32.encode())
@@ -148,7 +150,11 @@ async def test_both_ways_agree(two_buckets, answered: list[str], monkeypatch: py
         (put(), 200, True),
         (put(body=b""), 200, True),
         (put(body=bytes(40 * KIB)), 200, True),
-        (put(body=bytes(65 * KIB)), 200, False),
+        (put(body=bytes(65 * KIB)), 200, True),
+        (put(EXPECT, LARGEST), 200, True),
+        (put(body=LARGEST + b"x"), 200, False),
+        (put({"Content-MD5": digest}, LARGEST), 400, True),
+        (put({"X-Amz-Checksum-Crc32": CRC32}, LARGEST), 400, False),
         *((put(scheme=scheme), 200, True) for scheme in ("v4-query", "v2", "v2-query")),
         (put(target="/new?x-id=PutObject", bucket="aaa"), 200, True),
         (
@@ -201,7 +207,9 @@ async def test_boto3_passes_by_aiohttp(start_s3, answered: list[str], monkeypatc
         stored = await client.put_object(**bucket, Key=f"{has_tls}", Body=BODY, Metadata={"a": "b"})
         (version,) = (await client.list_object_versions(**bucket))["Versions"]
         assert (stored["VersionId"], stored["ChecksumCRC32"]) == (version["VersionId"], CRC32)
-    assert answered == ["False", "True"]
+        await client.put_object(**bucket, Key="largest", Body=LARGEST)
+        assert (await client.get_object(**bucket, Key="largest"))["Body"] == LARGEST
+    assert answered == ["False", "largest", "True", "largest"]
 
 
 async def test_chunks_may_come_with_the_head(two_buckets, answered: list[str]) -> None:
@@ -250,6 +258,53 @@ async def test_late_and_missing_bodies(two_buckets, answered: list[str], monkeyp
     assert (await client.get_object(Bucket="aaa", Key="k"))["Body"] == b"aaa"
 
 
+async def test_large_body_has_its_memory_reserved_until_it_is_late(two_buckets, answered, monkeypatch) -> None:
+    """The general path then counts only the bytes that have arrived, and stores the whole body."""
+    server, client = two_buckets
+    answered.clear()
+    monkeypatch.setattr("dynafs.http.fast_path.request.BODY_WAIT_S", 1)
+    buffers = server.cluster.nodes["n1"].services.upload_buffers
+    reader, writer = await asyncio.open_connection("127.0.0.1", urlsplit(server.url).port)
+    writer.write(head_of(put(body=LARGEST)) + LARGEST[:KIB])
+    await until(lambda: buffers.held_bytes == len(LARGEST))
+    await until(lambda: buffers.held_bytes == KIB)
+    writer.write(LARGEST[KIB:])
+    assert await next_response(reader, "PUT") == (200, b"")
+    writer.close()
+    assert (await client.get_object(Bucket="aaa", Key="new"))["Body"] == LARGEST
+    assert (answered, buffers.held_bytes) == ([], 0)
+
+
+@pytest.mark.parametrize("is_chunked", [False, True])
+async def test_large_body_whose_end_is_late_falls_back_whole(two_buckets, monkeypatch, is_chunked) -> None:
+    """That is more than aiohttp's parser takes at once. A request behind it is not lost."""
+    server, _ = two_buckets
+    monkeypatch.setattr("dynafs.http.fast_path.request.BODY_WAIT_S", 0.2)
+    head, body = head_of(put({"X-Amz-Decoded-Content-Length": str(len(LARGEST))}, LARGEST, "v4-query")), LARGEST
+    if is_chunked:
+        head = re.sub(rb"\nContent-Length: \d+", b"\nTransfer-Encoding: chunked", head)
+        chunks = [LARGEST[at : at + 16 * KIB] for at in range(0, len(LARGEST) + 1, 16 * KIB)]
+        body = b"".join(b"%x\r\n%s\r\n" % (len(chunk), chunk) for chunk in chunks)
+    reader, writer = await asyncio.open_connection("127.0.0.1", urlsplit(server.url).port)
+    writer.write(head + body[: -100 * KIB])
+    await asyncio.sleep(0.3)
+    writer.write(body[-100 * KIB :] + head_of(signed("v4", "GET", "/aaa/new")))
+    assert [await next_response(reader, "GET") for _ in range(2)] == [(200, b""), (200, LARGEST)]
+    writer.close()
+
+
+@pytest.mark.parametrize("size_bytes", [65 * KIB, len(LARGEST)])
+async def test_large_body_takes_the_fast_path_only_while_memory_is_mostly_free(two_buckets, answered, size_bytes):
+    server, _ = two_buckets
+    buffers = server.cluster.nodes["n1"].services.upload_buffers
+    raw = put(body=LARGEST[:size_bytes])
+    for used_percent, is_answered in ((35, True), (40, False)):
+        answered.clear()
+        with await buffers.take(buffers.size_bytes * used_percent // 100):
+            assert b"HTTP/1.1 200 OK" in await responses(urlsplit(server.url).port, head_of(raw) + raw.body)
+        assert bool(answered) == is_answered
+
+
 async def test_delayed_write_gets_heartbeats(two_buckets, answered: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
     """It waits for the memory of uploads, like any other. The connection ends with its response."""
     server, _ = two_buckets
@@ -268,7 +323,7 @@ async def test_delayed_write_gets_heartbeats(two_buckets, answered: list[str], m
     assert answered[-1] == "new"
 
 
-@pytest.mark.parametrize("data", [b"1\r\na\r\n" * 16, b"01\r\n", b"1;x\r\n", b"0\r\nName: value\r\n"])
+@pytest.mark.parametrize("data", [b"1\r\na\r\n" * CHUNKS_MAX, b"01\r\n", b"1;x\r\n", b"0\r\nName: value\r\n"])
 def test_chunks_that_can_never_be_plain_are_not_waited_for(data):
     with pytest.raises(BodyIncomplete):
         chunked_body(data)

@@ -22,7 +22,7 @@ from dynafs.errors.counts import counted
 from dynafs.http.acls import acl_of_copy
 from dynafs.http.download import Sender, single_range
 from dynafs.http.fast_path.ready import ReadyResponse
-from dynafs.http.fast_path.request import FastRequest
+from dynafs.http.fast_path.request import FastRequest, Incoming
 from dynafs.http.fields import Headers
 from dynafs.http.responses import http_date
 from dynafs.http.s3 import authentication
@@ -96,7 +96,11 @@ class ObjectOperations:
         if body.size_bytes is None and "Transfer-Encoding" not in call.headers:
             raise S3Error("MissingContentLength", "You must provide the Content-Length HTTP header.")
         info = BodyInfo(body.size_bytes, content_type, metadata, body.expected, pace, has_md5_etag=True)
-        contents = request.hand_over(body.contents_of) if isinstance(request, FastRequest) else body.pieces()
+        if isinstance(request, FastRequest):
+            incoming = Incoming(body.contents_of, body.size_bytes or 0, services.upload_buffers, pace)
+            contents = request.hand_over(incoming)
+        else:
+            contents = body.pieces()
         stored = await written(services.gateway.put(write, info, contents), name)
         version = stored.receipt.version
         version_fields = new_version_field(version.version_id)
