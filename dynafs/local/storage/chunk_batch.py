@@ -188,8 +188,10 @@ class ChunkBatch:
         self._end_quarantine(chunk_id)
 
     def _end_quarantine(self, chunk_id: bytes) -> None:
-        self.writes.delete("quarantine", chunk_id)
-        self.quarantined[chunk_id] = None
+        # A needless removal would leave a deletion marker for each new chunk, and thousands of them cause a flush.
+        if chunk_id in self.quarantined or self._index.get("quarantine", chunk_id) is not None:
+            self.writes.delete("quarantine", chunk_id)
+            self.quarantined[chunk_id] = None
 
     def changed_places(self) -> list[PlaceChange]:
         """Return (chunk id, former place, new place) of each change. Call it just before the batch is applied."""

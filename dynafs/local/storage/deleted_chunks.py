@@ -12,7 +12,7 @@ chunks that are already counted. Counting starts over if the index is reopened a
 """
 
 from collections.abc import Collection, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 
 from dynafs.core.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.core.ring.fragments import is_fragment
@@ -53,9 +53,8 @@ class DeletedChunks:
         self.sizes = _sum(self.sizes, *map(self._if_deleted, chunk_ids))
         self._counted_to = max(chunk_ids) if len(page) == limit else _LAST_CHUNK
 
-    @contextmanager
-    def following(self, released: Collection[bytes], changed: Collection[bytes]) -> Iterator[None]:
-        """Update the count by comparing the affected chunks before and after a batch is applied in this context.
+    def following(self, released: Collection[bytes], changed: Collection[bytes]) -> AbstractContextManager[None]:
+        """Return a context that updates the count for a batch, which the caller applies inside it.
 
         released: the chunks of which the batch releases a reference.
         changed: the chunks that it uses again, moves or removes.
@@ -63,6 +62,11 @@ class DeletedChunks:
         # While no chunk counts as deleted, only the released ones are examined.
         touched = {*released, *changed} if self.sizes.stored_bytes else released
         counted = [chunk_id for chunk_id in touched if chunk_id <= self._counted_to]
+        return self._comparing(counted) if counted else nullcontext()
+
+    @contextmanager
+    def _comparing(self, counted: Collection[bytes]) -> Iterator[None]:
+        """Compare chunks before and after the context."""
         before = self._total(counted)
         yield
         # Stop at zero: references that an older dynafs has released are not in the queue, so were never counted.

@@ -82,7 +82,7 @@ class PosixRoot:
 
     def mark_segment(self, number: int, position: Position) -> None:
         """Store a position with one segment, without a sync."""
-        write_mark(self._segments_path / segment_name(number), position)
+        write_mark(f"{self._segments_path}/{segment_name(number)}", position)
 
     def reserve_segments(self, number: int) -> int:
         """Note outside the index that segment numbers up to this one are used; return the highest ever noted."""

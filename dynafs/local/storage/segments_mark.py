@@ -42,7 +42,7 @@ def _mark_of(path: Path) -> Position | None:
     return None
 
 
-def write_mark(path: Path, position: Position) -> None:
+def write_mark(path: Path | str, position: Position) -> None:
     """Replace the mark of the folder or of a segment, without a sync."""
     try:
         os.setxattr(path, _ATTRIBUTE, msgspec.json.encode(position))

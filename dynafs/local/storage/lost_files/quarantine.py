@@ -5,7 +5,7 @@ family, which are too many to scan each time.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from typing import NamedTuple
 
 from dynafs.errors import StoreError
@@ -62,13 +62,16 @@ class QuarantineCounts:
         """Return the segments with quarantined chunks. Raises StoreError."""
         return dict(self._by_segment) if self._counted_opening == self._index.opening else self._count()
 
-    @contextmanager
-    def changing(self, rows: Mapping[bytes, ChunkPlace | None]) -> Iterator[None]:
-        """Update the counts for a batch that the caller applies inside this context.
+    def changing(self, rows: Mapping[bytes, ChunkPlace | None]) -> AbstractContextManager[None]:
+        """Return a context that updates the counts for a batch, which the caller applies inside it.
 
         rows: {chunk id: its quarantined place after the batch, None if it is not in quarantine then}
         """
         self._recount_if_stale()
+        return self._following(rows) if rows else nullcontext()
+
+    @contextmanager
+    def _following(self, rows: Mapping[bytes, ChunkPlace | None]) -> Iterator[None]:
         is_exact = self._counted_opening == self._index.opening
         old_places: list[ChunkPlace] = []
         if self._by_segment and is_exact:
