@@ -42,7 +42,7 @@ from dynafs.core.wire.messages.trees import Differing
 from dynafs.core.wire.records import decode_record, encode_record
 from dynafs.errors import DynafsError, NotFound, Overtaken
 from dynafs.local.observe import metrics
-from dynafs.local.ports import Answer
+from dynafs.local.ports import Answer, Store
 
 #: Returns whether to delete the object with this key and newest version.
 Chooses = Callable[[bytes, Version], bool]
@@ -67,9 +67,16 @@ class BatchDeleter:
     """Deletes batches of objects that this node owns, in buckets with strict quorums."""
 
     def __init__(
-        self, cluster: Cluster, stamps: StampSource, gate: CommitGate, blind: BlindWriter, late_writes: LateWrites
+        self,
+        cluster: Cluster,
+        store: Store,
+        stamps: StampSource,
+        gate: CommitGate,
+        blind: BlindWriter,
+        late_writes: LateWrites,
     ) -> None:
         self._cluster = cluster
+        self._own_store = store
         self._stamps = stamps
         self._gate = gate
         self._blind = blind
@@ -162,6 +169,8 @@ class BatchDeleter:
         offset_ms = self._stamps.offset_ms
         contexts: dict[bytes, Context | None] = {}
         digests: list[tuple[bytes, bytes]] = []
+        if (loading := self._own_store.load_records(batch.keys)) is not None:
+            await loading  # together, or the disk would get one record at a time
         for key in batch.keys:
             answer = await cluster.call(cluster.me, ReadRecord(key, whole=True, ring_version=version))
             record = decode_record(answer.body)

@@ -104,7 +104,7 @@ class Committer:
         )
         self.change = self._router.change
         self.change_here = self._router.change_here
-        self.batch_deleter = BatchDeleter(cluster, stamps, self.gate, blind, late_writes)
+        self.batch_deleter = BatchDeleter(cluster, store, stamps, self.gate, blind, late_writes)
         self.bulk = BulkDeleter(cluster, store, self.batch_deleter)
         self.quick_deleter = QuickDeleter(cluster, self.read_to_replace, self.gate, blind, late_writes)
 

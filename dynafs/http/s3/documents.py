@@ -94,7 +94,10 @@ class Element:
 
     def get(self, name: str) -> str | None:
         """Return the text of the first child of this name, None without one."""
-        return next((child.text for child in self.children if child.name == name), None)
+        for child in self.children:
+            if child.name == name:
+                return child.text
+        return None
 
     def flag(self, name: str) -> bool:
         """Return whether the first child of this name is true, False without one. Raises XmlRefused."""

@@ -33,6 +33,8 @@ from dynafs.objects.gateway.requests import NO_OVERRIDE, QuorumOverride, Write
 
 #: What one request has in flight: entries that are being admitted, or batches.
 DELETES_AT_ONCE = 16
+#: Entries that are admitted in one turn, since a turn costs as much as admitting one of them.
+TURN_ENTRIES = 8
 #: The most objects in all batches that one request has in flight.
 BATCHED_FILES_MAX = 400
 
@@ -105,7 +107,7 @@ class DeletionGateway:
         quorum = self._buckets.quorum(await self._buckets.find(bucket), *override, is_write=True)
         waves = Waves(self._bulk)
         for round_entries in _in_rounds(entries):
-            admissions = (charged(_admit(entry)) for entry in round_entries)
+            admissions = (charged(_admit(entry, number)) for number, entry in enumerate(round_entries))
             admitted = await gather_bounded(admissions, min(len(round_entries), DELETES_AT_ONCE))
             pending = {
                 _slot(wanted): (entry, wanted) for entry, wanted in zip(round_entries, admitted, strict=True) if wanted
@@ -229,10 +231,11 @@ def _in_rounds(entries: Sequence[DeletionEntry]) -> list[list[DeletionEntry]]:
     return rounds
 
 
-async def _admit(entry: DeletionEntry) -> Write | Removal | None:
+async def _admit(entry: DeletionEntry, number: int) -> Write | Removal | None:
     """Authorize an entry and return what it asks for. If it is refused, report that to it and return None."""
     try:
-        await next_turn()
+        if not number % TURN_ENTRIES:
+            await next_turn()
         return await entry.admit()
     except DynafsError as error:
         entry.end(error)
