@@ -77,7 +77,7 @@ class _XXHash:
 
 
 _OWN: Mapping[str, Callable[[], Checksum]] = {
-    "crc32": partial(_Crc, zlib.crc32, 4),
+    "crc32": partial(_Crc, zlib.crc32 if awscrt is None else awscrt.crc32, 4),
     "crc32c": partial(_Crc, crc32c, 4),
     "md5": partial(hashlib.md5, usedforsecurity=False),
     "sha1": partial(hashlib.sha1, usedforsecurity=False),
