@@ -71,7 +71,6 @@ async def test_many_segments_and_a_crowd_fit_together(box, tmp_path, limit, conn
     assert [(one["limit"], one["connections"]) for one in box.events(EVENT)] == [(limit, connections)]
 
 
-@pytest.mark.everyday
 async def test_supervisor_runs_its_nodes(box, tmp_path):
     disks = [tmp_path / name for name in "ab"]
     for disk in disks:

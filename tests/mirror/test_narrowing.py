@@ -17,8 +17,6 @@ from dynafs.mirror.settings.narrowing import narrowed
 from tests.support.mirror.step_limit import limit_steps
 from tests.support.public_sites import allow, deny, named, when
 
-pytestmark = pytest.mark.everyday
-
 CONDITIONS = {
     "aws:SourceIp": (("IpAddress", "NotIpAddress"), ("10.0.0.0/8", "10.0.0.0/9", "10.128.0.0/9", "10.0.0.1", "::/0")),
     "aws:Referer": (
@@ -55,6 +53,7 @@ def answered(policy):
 
 
 @pytest.mark.parametrize("has_suffixes", [False, True])
+@pytest.mark.everyday
 def test_narrowed_policy_shows_what_both_do(has_suffixes):
     paths = ["/*", "/a/*", "/a/b", "/c", *["/*.x", "/?"] * has_suffixes]
     for draw in map(random.Random, range(40)):
@@ -67,6 +66,7 @@ def test_narrowed_policy_shows_what_both_do(has_suffixes):
         assert shows_more(theirs, ours) or before == both, (ours, theirs)
 
 
+@pytest.mark.everyday
 def test_narrowing_a_long_statement_stays_within_the_limits_of_a_policy():
     paths = [f"/{number}/*" for number in range(120)]
     ours, theirs = (access(allow(*some, "/c")) for some in (paths[1:], paths))

@@ -105,7 +105,7 @@ async def test_policy_that_stands_for_a_grant_of_the_source_ends_with_it(here, t
     assert not await shown(there, bucket)
 
 
-@pytest.mark.parametrize("is_interrupted", [pytest.param(False, marks=pytest.mark.everyday), True])
+@pytest.mark.parametrize("is_interrupted", [False, True])
 async def test_passes_fail_until_their_command_has_reopened_the_site(here, there, bucket, is_interrupted):
     async def lose_responses(request, forward):
         response = await forward()
@@ -140,9 +140,7 @@ async def test_closing_what_the_source_has_closed_is_no_failure(here, there, buc
     assert not await shown(there, bucket)
 
 
-@pytest.mark.parametrize(
-    "own", [pytest.param("{} get", marks=pytest.mark.everyday), "{} read", "{}/www/ get", "acl", [WWW]]
-)
+@pytest.mark.parametrize("own", ["{} get", "{} read", "{}/www/ get", "acl", [WWW]])
 async def test_access_that_the_operator_gave_outlasts_the_sources(here, there, bucket, own):
     await fill(here, bucket, [allow("/press/*")])
     await there.create(bucket)

@@ -178,7 +178,6 @@ async def test_the_all_clear_waits_while_a_member_has_lost_writes(make_cluster):
     await wait_for(cluster, "ring transfers", "n3 can be stopped")
 
 
-@pytest.mark.everyday
 async def test_the_all_clear_names_the_host_of_the_removed_node(pair):
     await change_ring(pair, "leave n2")
     host, address = socket.gethostname(), f"127.0.0.1:{pair.peer_ports['n2']}"

@@ -10,7 +10,6 @@ from tests.support.ports import free_port
 from tests.support.processes import PatientCluster
 
 
-@pytest.mark.everyday
 @pytest.mark.parametrize(("copies", "change"), [(3, "leave n4"), (1, "weight n2 2")])
 async def test_a_plan_names_the_dead_member_that_it_relies_on(make_cluster, copies, change):
     cluster = make_cluster(count=4, n=copies, r=min(copies, 2), w=min(copies, 2))
@@ -51,7 +50,6 @@ async def test_an_initial_member_that_returns_empty_is_pointed_to_trust(make_clu
     assert "n2 joined" in await run(cluster, "ring transfers --wait")
 
 
-@pytest.mark.everyday
 async def test_a_repeated_change_is_called_staged(cluster):
     join = f"ring stage join n4 --address 127.0.0.1:{free_port()}"
     for line, reason in (

@@ -27,7 +27,6 @@ async def replies(node, partitions):
     return found
 
 
-@pytest.mark.everyday
 async def test_each_collector_gets_its_partitions_of_a_file_larger_than_a_reply(make_cluster, monkeypatch):
     monkeypatch.setattr("dynafs.background.garbage_collection.shared_pass.REPLIES_SIZE_BYTES_MAX", 1)
     cluster = make_cluster(count=2, n=2, r=1, w=2)

@@ -11,8 +11,6 @@ from tests.support.coding import change_ring
 from tests.support.file_requests import put
 from tests.support.waiting import until, until_equal
 
-pytestmark = pytest.mark.everyday
-
 MIB = 1 << 20
 
 
@@ -32,6 +30,7 @@ async def until_three_copies(cluster, session: ClientSession, path: str) -> None
     await until(lambda: all(sum(store.chunk_state(one) == "present" for store in stores) >= 3 for one in ids))
 
 
+@pytest.mark.everyday
 async def test_fallbacks_deliver_what_an_owner_missed(make_cluster, session: ClientSession) -> None:
     """Hints are listed while an owner is down, and removed when it is up again and has everything."""
     cluster = make_cluster(count=5, healing={"handoff_interval_s": 0.5, "anti_entropy_after_return_s": 3600.0})

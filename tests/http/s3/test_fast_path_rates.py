@@ -12,7 +12,6 @@ from tests.support.native.fast_path import MIB, next_response
 from tests.support.s3.both_paths import Node, request
 from tests.support.s3.raw_requests import head_of
 
-pytestmark = pytest.mark.everyday
 APIS = pytest.mark.parametrize(("root", "refusal"), [("/v1/files", 429), ("", 503)], ids=["native", "s3"])
 
 
@@ -46,6 +45,7 @@ async def send_limited(tmp_path, monkeypatch):
 
 
 @APIS
+@pytest.mark.everyday
 async def test_requests_are_fast_up_to_the_limit_and_refused_above(send_limited, root, refusal):
     requests = [request(method, f"{root}/bbb/small") for method in ("PUT", "GET")] * 3
     assert await send_limited(requests, requests_per_s_per_address_max=1) == ([200] * 4 + [refusal] * 2, 4)

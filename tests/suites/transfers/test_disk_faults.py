@@ -21,7 +21,7 @@ from tests.support.fragile_disk import fragile_disk
 from tests.support.local_cluster import shares_cluster
 from tests.support.synced_files import SyncedFiles
 
-pytestmark = [shares_cluster, pytest.mark.everyday]
+pytestmark = shares_cluster
 
 WAYS = ("get", "get_folder", "sync_down", "fsspec_get", "fsspec_get_file", "fsspec_get_folder")
 CONTENTS = b"contents" * 12_500
@@ -62,6 +62,7 @@ def lose_write(disk, file, contents=CONTENTS):
 
 @pytest.mark.parametrize("is_new", [True, False])
 @pytest.mark.parametrize("way", WAYS)
+@pytest.mark.everyday
 async def test_a_download_survives_a_power_cut(ways, own_bucket, disk, file, way, is_new):
     if not is_new:
         file.write_bytes(b"old")
@@ -72,6 +73,7 @@ async def test_a_download_survives_a_power_cut(ways, own_bucket, disk, file, way
 
 
 @pytest.mark.parametrize("way", WAYS)
+@pytest.mark.everyday
 async def test_a_failing_disk_fails_the_download_and_a_second_one_succeeds(ways, own_bucket, disk, file, way):
     """There are enough files for `syncfs`, which reports the first run's error once more."""
     for number in range(10):
