@@ -267,10 +267,13 @@ class ThreadWorker:
         self._thread.start()
 
     def wake(self) -> None:
-        """Wake the thread from `wait`."""
+        """Wake the thread from `wait`, once the event loop has run what is ready. Only the loop may call this.
+
+        The thread then finds the work of all those requests, and does not compete with them for the GIL.
+        """
         if self._is_waiting:
             self._is_waiting = False
-            self._signal.release()
+            self._loop.call_soon(self._signal.release)
 
     def wait(self) -> None:
         """Release the lock until `wake`, then acquire it again."""
