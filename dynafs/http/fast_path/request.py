@@ -18,7 +18,7 @@ from dynafs.errors import BodyIncomplete, DynafsError
 from dynafs.http.fast_path.header_section import FastHead
 from dynafs.http.fast_path.loaded_body import LoadedBody
 from dynafs.http.fast_path.ready import ReadyResponse, rendered
-from dynafs.http.fast_path.writes import chunked_body
+from dynafs.http.fast_path.writes import FRAMING_SIZE_BYTES_MAX, chunked_body
 from dynafs.http.recording.record import Delivery, Subject, is_refusal
 from dynafs.http.request import Frontend, GeneralPathNeeded, Request
 from dynafs.local.observe import metrics
@@ -34,8 +34,6 @@ UNBUDGETED_SIZE_BYTES_MAX = 64 << 10
 #: Larger ones reserve their memory before they arrive. So that slow clients cannot use that to fill the budget, they
 #: stay on the fast path only while no more than this share of it is in use.
 BUDGET_SHARE_MAX = 2 / 5
-#: What the framing and the trailers of a chunked body may add to its contents.
-FRAMING_SIZE_BYTES_MAX = 64 << 10
 #: A write whose body takes longer falls back to the general path, which enforces the limits on slow clients.
 BODY_WAIT_S = 0.25
 

@@ -17,7 +17,7 @@ from dynafs.http.fast_path.header_section import (
     SectionParser,
 )
 from dynafs.http.fast_path.reads import FILE_LINE, S3_LINE
-from dynafs.http.fields import CHECKED_WRITE_FIELDS, DIGEST_FIELDS
+from dynafs.http.fields import CHECKED_WRITE_FIELDS, DIGEST_FIELDS, Headers
 
 _LINE = re.compile(b"PUT " + FILE_LINE)
 _S3_LINE = re.compile(b"(PUT|DELETE) " + S3_LINE)
@@ -32,6 +32,9 @@ _LENGTH = re.compile("0|[1-9][0-9]{0,8}")
 _CHUNK_LINE = re.compile(rb"(0|[1-9A-Fa-f][0-9A-Fa-f]{0,5})\r\n")
 #: Of a body in chunks of HTTP, which is searched again whenever more of its end arrives. A MiB may have 64.
 CHUNKS_MAX = 80
+#: What the framing and the trailers of a chunked body may add to its contents.
+FRAMING_SIZE_BYTES_MAX = 64 << 10
+_DECODED_LENGTH = "X-Amz-Decoded-Content-Length"
 
 
 def parse_native_write(data: bytes, head_size_bytes_max: int) -> FastHead | None:
@@ -71,14 +74,25 @@ def parse_s3_write(data: bytes, head_size_bytes_max: int, body_size_bytes_max: i
         return None if has_body else FastHead("DELETE", path, headers, section.has_conditions)
     if is_chunked and (headers["Transfer-Encoding"] != "chunked" or "Content-Length" in headers):
         return None
-    length = headers.get("X-Amz-Decoded-Content-Length" if is_chunked else "Content-Length", "")
-    if not _LENGTH.fullmatch(length) or (size_bytes := int(length)) > body_size_bytes_max:
+    length = headers.get(_DECODED_LENGTH if is_chunked else "Content-Length", "")
+    if not _LENGTH.fullmatch(length):
+        return None
+    size_bytes = int(length)
+    if size_bytes > body_size_bytes_max and not _has_fitting_contents(headers, size_bytes, body_size_bytes_max):
         return None
     if len(body) > (2 * body_size_bytes_max if is_chunked else size_bytes):
         return None
     if "Expect" in headers and (headers["Expect"].lower() != "100-continue" or not size_bytes):
         return None
     return FastHead("PUT", path, headers, section.has_conditions, body, None if is_chunked else size_bytes - len(body))
+
+
+def _has_fitting_contents(headers: Headers, size_bytes: int, contents_bytes_max: int) -> bool:
+    """Return whether only its aws-chunked framing takes a body over the limit, as with a signed stream of 1 MiB."""
+    length = headers.get(_DECODED_LENGTH, "")
+    if not _LENGTH.fullmatch(length) or int(length) > contents_bytes_max:
+        return False
+    return size_bytes <= int(length) + FRAMING_SIZE_BYTES_MAX
 
 
 def chunked_body(data: bytes) -> tuple[bytes, int] | None:

@@ -212,6 +212,19 @@ async def test_boto3_passes_by_aiohttp(start_s3, answered: list[str], monkeypatc
     assert answered == ["False", "largest", "True", "largest"]
 
 
+@pytest.mark.parametrize(("contents", "is_answered"), [(LARGEST, True), (LARGEST + b"x", False)], ids=["fits", "over"])
+async def test_framing_does_not_count_towards_the_limit(two_buckets, answered, contents, is_answered) -> None:
+    """minio-go frames every body that it sends without TLS."""
+    server, client = two_buckets
+    answered.clear()
+    checksum = b64encode(crc32(contents).to_bytes(4))
+    body = b"%x\r\n%s\r\n0\r\nx-amz-checksum-crc32:%s\r\n\r\n" % (len(contents), contents, checksum)
+    raw = put(FRAMING | {"X-Amz-Decoded-Content-Length": str(len(contents))}, body, "v4-query")
+    assert b"HTTP/1.1 200 OK" in await responses(urlsplit(server.url).port, head_of(raw), raw.body)
+    assert bool(answered) == is_answered
+    assert (await client.get_object(Bucket="aaa", Key="new"))["Body"] == contents
+
+
 async def test_chunks_may_come_with_the_head(two_buckets, answered: list[str]) -> None:
     """As from a proxy. A request behind them is not lost."""
     server, _ = two_buckets
