@@ -7,7 +7,7 @@ import pytest
 
 from tools.bench.calls import count_calls
 
-#: For 4 KiB, of three nodes together or of one that is alone.
+#: Of three nodes together, or of one that is alone. An object has 4 KiB unless the name says otherwise.
 CALLS = {
     "native-put": 942,
     "native-get": 262,
@@ -15,8 +15,17 @@ CALLS = {
     "s3-get": 316,
     "presigned-put": 986,
     "presigned-get": 317,
+    "s3-put-100k": 1864,
+    "s3-get-100k": 400,
+    "s3-head-100k": 310,
+    "s3-delete": 1330,
     "presigned-put-alone": 452,
     "presigned-get-alone": 164,
+    "s3-put-alone": 458,
+    "s3-put-100k-alone": 776,
+    "s3-get-100k-alone": 248,
+    "s3-head-100k-alone": 162,
+    "s3-delete-alone": 467,
 }
 #: For other versions of Python and aiohttp. It applies downwards too, so that a gain is kept.
 MARGIN = 0.04
