@@ -36,13 +36,23 @@ class LentSession(LentSocket):
             self._flush()
             while taken_bytes < len(data) and not session.has_failed:
                 batch = data[taken_bytes : taken_bytes + BATCH_SIZE_BYTES]
-                session.unsent = memoryview(session.encrypt(batch))
+                records = session.encrypt(batch)
                 taken_bytes += len(batch)
-                self._flush()
+                self._send_records(records)
         except OSError:
             if not taken_bytes:
                 raise
         return taken_bytes
+
+    def _send_records(self, records: list[bytes]) -> None:
+        """Send records without copying them, unless the socket takes only a part. Raises like `_flush`."""
+        sent_bytes = 0
+        try:
+            sent_bytes = os.writev(self._descriptor, records)
+        finally:
+            if sent_bytes < sum(map(len, records)):
+                self._session.unsent = memoryview(b"".join(records))[sent_bytes:]
+        self._flush()
 
     def _flush(self) -> None:
         """Send the ciphertext of the last batch. Raises OSError, also if the socket is full."""

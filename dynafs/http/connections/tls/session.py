@@ -111,7 +111,7 @@ class Session:
         self._fail()
         return False
 
-    def encrypt(self, batch: bytes | bytearray | memoryview) -> bytes:
+    def encrypt(self, batch: bytes | bytearray | memoryview) -> list[bytes]:
         """Return the records for a batch, behind any other output."""
         records = []
         try:
@@ -121,7 +121,9 @@ class Session:
                 records.append(self._outgoing.read())
         except ssl.SSLError:
             self._fail()
-        return b"".join(records) + self._outgoing.read()
+        if self._outgoing.pending:
+            records.append(self._outgoing.read())
+        return records
 
     def close(self) -> bytes:
         """Return close_notify, behind any other output. The client's own is not awaited (RFC 8446 section 6.1)."""

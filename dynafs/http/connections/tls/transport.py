@@ -130,7 +130,8 @@ class TlsTransport(Lender, asyncio.Transport, asyncio.Protocol):
     def _encrypt(self, data: bytes | bytearray | memoryview) -> None:
         view = memoryview(data)
         for start in range(0, len(view), BATCH_SIZE_BYTES):
-            self._send(self._session.encrypt(view[start : start + BATCH_SIZE_BYTES]))
+            records = self._session.encrypt(view[start : start + BATCH_SIZE_BYTES])
+            self._send(b"".join(records))
 
     def _send(self, ciphertext: bytes | memoryview) -> None:
         if ciphertext and not self._tcp.is_closing():
