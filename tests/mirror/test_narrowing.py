@@ -52,8 +52,7 @@ def answered(policy):
     return {at for at, request in enumerate(REQUESTS) if evaluate(key, request, rules).is_allowed}
 
 
-@pytest.mark.parametrize("has_suffixes", [False, True])
-@pytest.mark.everyday
+@pytest.mark.parametrize("has_suffixes", [False, pytest.param(True, marks=pytest.mark.everyday)])
 def test_narrowed_policy_shows_what_both_do(has_suffixes):
     paths = ["/*", "/a/*", "/a/b", "/c", *["/*.x", "/?"] * has_suffixes]
     for draw in map(random.Random, range(40)):

@@ -248,7 +248,6 @@ async def test_client_that_leaves_overwrites_through_a_proxy_whatever_its_clock(
         assert await nodes.call("GET", target) == b"second"
 
 
-@pytest.mark.everyday
 async def test_corrected_clock_of_a_proxy_costs_no_write_of_a_client_that_leaves(nodes):
     for target, ahead_s in product(("/demo/s3", "/v1/files/demo/native"), (-30, 30, 3600)):
         fields = PROXIED | {"User-Agent": f"sensor{ahead_s}"}
