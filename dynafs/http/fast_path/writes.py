@@ -78,9 +78,8 @@ def parse_s3_write(data: bytes, head_size_bytes_max: int, body_size_bytes_max: i
     if not _LENGTH.fullmatch(length):
         return None
     size_bytes = int(length)
-    if size_bytes > body_size_bytes_max and not _has_fitting_contents(headers, size_bytes, body_size_bytes_max):
-        return None
-    if len(body) > (2 * body_size_bytes_max if is_chunked else size_bytes):
+    fits = size_bytes <= body_size_bytes_max or _has_fitting_contents(headers, size_bytes, body_size_bytes_max)
+    if not fits or len(body) > (2 * body_size_bytes_max if is_chunked else size_bytes):
         return None
     if "Expect" in headers and (headers["Expect"].lower() != "100-continue" or not size_bytes):
         return None
