@@ -131,6 +131,7 @@ class Exchange:
             refusal = error
             response = request.frontend.refuse(request, with_bucket(error, request.subject))
             if isinstance(request, FastRequest) and request.falls_back(response.status, error):
+                _free(error, request.received_bytes)
                 raise GeneralPathNeeded
             note_failure(request, response.status, error)
         else:
