@@ -6,8 +6,12 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[3]
-#: They run in environments of their own: of schemathesis, and of clients for S3.
-FOREIGN_MODULES = {ROOT / "tools/stress/api/formats.py", *(ROOT / "tools/stress/clients/scripts").glob("*.py")}
+#: They run in environments of their own: of schemathesis, of mutmut, and of clients for S3.
+FOREIGN_MODULES = {
+    ROOT / "tools/stress/api/formats.py",
+    ROOT / "tools/mutate/runner.py",
+    *(ROOT / "tools/stress/clients/scripts").glob("*.py"),
+}
 
 
 @pytest.mark.parametrize(
