@@ -107,8 +107,7 @@ class DeletionGateway:
         quorum = self._buckets.quorum(await self._buckets.find(bucket), *override, is_write=True)
         waves = Waves(self._bulk)
         for round_entries in _in_rounds(entries):
-            admissions = (charged(_admit(entry, number)) for number, entry in enumerate(round_entries))
-            admitted = await gather_bounded(admissions, min(len(round_entries), DELETES_AT_ONCE))
+            admitted = await _admit_all(round_entries)
             pending = {
                 _slot(wanted): (entry, wanted) for entry, wanted in zip(round_entries, admitted, strict=True) if wanted
             }
@@ -231,11 +230,21 @@ def _in_rounds(entries: Sequence[DeletionEntry]) -> list[list[DeletionEntry]]:
     return rounds
 
 
-async def _admit(entry: DeletionEntry, number: int) -> Write | Removal | None:
+async def _admit_all(entries: Sequence[DeletionEntry]) -> list[Write | Removal | None]:
+    """Return what `_admit` returns for each entry. Their order decides which ones a rate limit refuses."""
+
+    async def in_one_turn(start: int) -> list[Write | Removal | None]:
+        await next_turn()
+        return [await _admit(entry) for entry in entries[start : start + TURN_ENTRIES]]
+
+    starts = range(0, len(entries), TURN_ENTRIES)
+    turns = await gather_bounded((charged(in_one_turn(start)) for start in starts), min(len(starts), DELETES_AT_ONCE))
+    return [wanted for turn in turns for wanted in turn]
+
+
+async def _admit(entry: DeletionEntry) -> Write | Removal | None:
     """Authorize an entry and return what it asks for. If it is refused, report that to it and return None."""
     try:
-        if not number % TURN_ENTRIES:
-            await next_turn()
         return await entry.admit()
     except DynafsError as error:
         entry.end(error)
