@@ -51,7 +51,6 @@ from dynafs.objects.catalog.usage import UsageReader
 from dynafs.objects.catalog.versioning import VersioningSwitch
 from dynafs.objects.catalog.versions import VersionLister
 from dynafs.objects.contents.assembly import AssemblyServices
-from dynafs.objects.contents.chunker import ChunkerServices
 from dynafs.objects.contents.claims import Claims
 from dynafs.objects.contents.file_keys import FileKeys
 from dynafs.objects.contents.files import ReplicatedFiles
@@ -60,6 +59,7 @@ from dynafs.objects.contents.outcomes import Outcomes
 from dynafs.objects.contents.publish import Publisher
 from dynafs.objects.contents.references import ReferenceNotifier
 from dynafs.objects.contents.upload import Uploader
+from dynafs.objects.contents.upload_chunks import ChunkerServices
 from dynafs.objects.events.announcer import Announcer
 from dynafs.objects.events.courier import Courier
 from dynafs.objects.events.feed import EventFeed

@@ -25,7 +25,10 @@ def _functions_in(path: Path) -> dict[str, list[str]]:
     source = path.read_text()
     lines = source.splitlines()
     module = ast.parse(source)
-    scopes = [module, *(node for node in module.body if isinstance(node, ast.ClassDef))]
+    scopes: list[ast.Module | ast.ClassDef] = [
+        module,
+        *(node for node in module.body if isinstance(node, ast.ClassDef)),
+    ]
     return {
         node.name: [line.replace(node.name, "") for line in lines[node.lineno - 1 : node.end_lineno]]
         for scope in scopes
