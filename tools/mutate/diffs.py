@@ -25,10 +25,8 @@ def _functions_in(path: Path) -> dict[str, list[str]]:
     source = path.read_text()
     lines = source.splitlines()
     module = ast.parse(source)
-    scopes: list[ast.Module | ast.ClassDef] = [
-        module,
-        *(node for node in module.body if isinstance(node, ast.ClassDef)),
-    ]
+    classes = [node for node in module.body if isinstance(node, ast.ClassDef)]
+    scopes: list[ast.Module | ast.ClassDef] = [module, *classes]
     return {
         node.name: [line.replace(node.name, "") for line in lines[node.lineno - 1 : node.end_lineno]]
         for scope in scopes
