@@ -25,6 +25,8 @@ LOCAL_STEPS = {
 PAIRING_STEP = """before you push the tag, compare this commit with the last release, on a quiet machine:
   tools/dev bench deployed --against LAST_RELEASE
   tools/dev bench deployed --against LAST_RELEASE --nodes 3
+  tools/dev bench mixed --against LAST_RELEASE
+  tools/dev bench mixed --against LAST_RELEASE --nodes 3
 repeat each row that loses a tenth, and then fix or explain it"""
 
 
