@@ -42,6 +42,7 @@ from dynafs.http.recording.record import CLIENT_LEFT, RequestRecord, Subject
 from dynafs.http.request import ClientRequest, GeneralPathNeeded, Request
 from dynafs.http.request_log import RequestLog
 from dynafs.http.responses import EVENT_STREAM
+from dynafs.local.threads.bulk import note_sharing
 from dynafs.local.threads.sockets import is_moving
 from dynafs.services import Services
 from dynafs.system import CYCLE_BACKSTOP
@@ -65,6 +66,7 @@ class Exchange:
         self._local_nodes = services.local_nodes
         self.waking = services.waking
         self.scheduler = Scheduler(time.monotonic, ThreadShare(is_moving), self._settings.connections_max)
+        self.scheduler.on_sharing = note_sharing
         self._rates = RateLimits(self._settings)
         self._audit = AuditLog(services.settings, services.audit_logs, services.audit.latest)
         self.requests = RequestLog(services, self._audit)

@@ -104,6 +104,9 @@ class Scheduler:
         self._quota_s = ALONE_QUOTA_S
         #: the first turns that wait
         self.queued_count = 0
+        #: called with `is_shared` by the first turn after that has changed
+        self.on_sharing: Callable[..., None] = lambda **_: None
+        self._was_shared = False
 
     @property
     def is_shared(self) -> bool:
@@ -115,6 +118,9 @@ class Scheduler:
         now_s = self.now_s()
         if account is not self._last and now_s < self._last_s + SHARED_S:
             self._shared_until_s = now_s + SHARED_S
+        if self._was_shared != (now_s < self._shared_until_s):
+            self._was_shared = not self._was_shared
+            self.on_sharing(is_shared=self._was_shared)
         self._last = account
         self._last_s = now_s
         if account.used_s < self._clock_s and account not in self._waiting:

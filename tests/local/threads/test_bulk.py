@@ -1,4 +1,4 @@
-"""Threads switch sooner while any of them does bulk work, and only then."""
+"""Threads switch sooner while any of them does bulk work or clients share the loop, and only then."""
 
 import asyncio
 import sys
@@ -7,9 +7,11 @@ from dataclasses import dataclass
 
 import pytest
 
+from dynafs.cluster.admission.scheduler import SHARED_S, Scheduler
+from dynafs.cluster.admission.thread_share import ThreadShare
 from dynafs.local.storage.commit_lane import SHORT_BATCH_LENGTH_MAX, CommitLane
 from dynafs.local.storage.posix_disk import ThreadWorker
-from dynafs.local.threads.bulk import BulkExecutor, run_as_bulk
+from dynafs.local.threads.bulk import BulkExecutor, note_sharing, run_as_bulk
 
 pytestmark = pytest.mark.everyday
 
@@ -18,6 +20,7 @@ USUAL_S = 0.005
 
 @pytest.fixture(autouse=True)
 def _usual_interval():
+    note_sharing(is_shared=False)  # the node of an earlier test may have stopped while it was shared
     assert sys.getswitchinterval() == pytest.approx(USUAL_S)
 
 
@@ -35,6 +38,19 @@ def test_interval_is_short_until_the_last_of_two_jobs_ends():
         may_end.set()
         long.result()
     assert (seen, is_short()) == ([True, True], False)
+
+
+def test_interval_is_short_while_clients_share_the_loop():
+    now_s = 0.0
+    scheduler = Scheduler(lambda: now_s, ThreadShare(bool), 10)
+    scheduler.on_sharing = note_sharing
+    seen = []
+    for client, pause_s in (("a", 0), ("a", 0), ("b", 0), ("a", 0), ("a", 2 * SHARED_S)):
+        now_s += pause_s
+        scheduler.turn(scheduler.account_of(client))
+        run_as_bulk(int)
+        seen.append(is_short())
+    assert seen == [False, False, True, True, False]
 
 
 def test_failed_job_restores_the_interval():
