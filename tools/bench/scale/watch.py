@@ -83,6 +83,7 @@ class Watch:
             figures["rows read"] = (rows_now - rows) / (whole.share or 1)
         if answered := [one for one in took_ms if math.isfinite(one)]:
             figures["light GET p50 ms"] = statistics.median(answered)
+            figures["light GET slowest ms"] = max(answered)
         if failed := len(took_ms) - len(answered):
             figures["light GET failed"] = failed
         return {f"{name} {measure}": figure for measure, figure in figures.items()}
