@@ -63,9 +63,6 @@ class Site(NamedTuple):
 class Store(ABC):
     """The nodes of one system. Clients talk to the first, or to nginx."""
 
-    #: whether it starts without its objects after a change between TLS and plain HTTP
-    is_emptied_by_restart = False
-
     def __init__(self, name: str, site: Site, number: int) -> None:
         """number: differs between the stores of a run."""
         self.name, self.site, self.number = name, site, number

@@ -177,7 +177,6 @@ class Garage(Store):
 class SeaweedFS(Store):
     """One node. It does not sync each write."""
 
-    is_emptied_by_restart = True
     _command: SeaweedFSCommand | None = None
 
     def start_nodes(self) -> tuple[str, list[int]]:

@@ -74,12 +74,13 @@ def _arguments() -> argparse.Namespace:
         "--stores",
         type=items,
         default=["dynafs", "minio"],
-        help="default: dynafs,minio; also seaweedfs (one node) or dynafs-4+2 (three)",
+        help="default: dynafs,minio; on three nodes also dynafs-4+2",
     )
     add("--scheme", choices=SCHEMES, help="only with TLS, or only without; default: both")
     add("--seconds", type=float, default=2.0, help="of each load but `delete`; default: 2")
     chosen = parser.parse_args()
-    check_common(parser, chosen, STORES[chosen.nodes])
+    # SeaweedFS fails some of its first concurrent uploads, and the generator never retries.
+    check_common(parser, chosen, [name for name in STORES[chosen.nodes] if name != "seaweedfs"])
     for pattern in chosen.loads:
         if not matching([pattern]):
             parser.error(f"--loads: {pattern!r} matches none of {', '.join(LOADS)}")

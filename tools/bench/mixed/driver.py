@@ -35,8 +35,6 @@ class Driver:
         """Start or restart the store. Raises CaseFailed and OSError."""
         self.store.stop()
         self.store.start(is_proxied=False, is_plain=scheme == "http")
-        if self.store.is_emptied_by_restart:
-            self._filled.clear()
         settle(self.store)
 
     def turn(self, load: Load) -> Turn:
