@@ -192,6 +192,8 @@ class NotFound(DynafsError):
         # Programs read `what`, in which an object is a "file".
         super().__init__(f"{what.replace('file', 'object')} not found: {name}", what=what, name=name)
         self.marker_id = marker_id
+        #: the marker's id for S3 clients, which differs if it was imported
+        self.s3_id = marker_id
         if marker_id:
             self.evidence["marker_id"] = marker_id
 
@@ -336,6 +338,17 @@ class Overloaded(DynafsError):
         super().__init__(f"{what}; try again in {retry_after_s} s", retry_after_s=retry_after_s)
         self.is_clients_fault = is_clients_fault
         self.retry_after_s = retry_after_s
+
+
+class ImportUnderWay(Overloaded):
+    """The store is still importing MinIO's volume, and serves requests only once that is complete."""
+
+    code = "import_under_way"
+
+    def __init__(self, progress: str = "") -> None:
+        progress = progress or "importing MinIO's volume"
+        # No failure of the node: the status names the import itself.
+        super().__init__(f"dynafs is {progress}", is_clients_fault=True)
 
 
 class Overtaken(Overloaded):

@@ -52,6 +52,8 @@ class VersionIsMarker(DynafsError):
             modified_unix_ms=modified_unix_ms,
         )
         self.version_id = version_id
+        #: the id for S3 clients, which differs if the marker was imported
+        self.s3_id = version_id
         self.modified_unix_ms = modified_unix_ms
 
 

@@ -2,11 +2,13 @@
 
 from dynafs.admin.provisioning.catalog import Catalog
 from dynafs.config import Settings
+from dynafs.objects.catalog.aliases import Aliases
 from dynafs.objects.catalog.point_in_time import PastReader
 from dynafs.objects.contents.own_writes import OwnWriteReader
 from dynafs.objects.gateway import Authorizer, FileGateway, MultipartGateway
 from dynafs.objects.gateway.deletion import DeletionGateway
 from dynafs.objects.gateway.history import HistoryGateway
+from dynafs.objects.gateway.imports import ImportGateway
 from dynafs.objects.gateway.planner import Planner
 from dynafs.services.dependencies import Dependencies
 from dynafs.services.requests import RequestServices
@@ -28,6 +30,8 @@ class GatewayServices(RequestServices):
             self.buckets, self.bucket_settings, self.versions, past, self.gateway, self.clock, self.clocks
         )
         self.multipart = MultipartGateway(planner, self.uploads, self.open_uploads, self.clock)
+        self.aliases = Aliases(self.records, self.committer, self.upgrade, self.buckets.own_quorum)
+        self.imports = ImportGateway(self.buckets, planner, self.uploader, self.committer, self.aliases, self.upgrade)
         self.authorizer = Authorizer(self.bucket_access, self.bucket_policies, self.gateway, self.clock)
         self.authorize = self.authorizer.authorize
         self._catalog = Catalog(

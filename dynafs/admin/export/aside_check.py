@@ -15,7 +15,7 @@ from typing import TypeVar
 from dynafs.cluster.membership import DiskHistory
 from dynafs.cluster.membership.cluster import Cluster
 from dynafs.core.files import FileName, Record
-from dynafs.core.files.name import KEYS_BUCKET, SYSTEM_BUCKETS
+from dynafs.core.files.name import ALIASES_BUCKET, KEYS_BUCKET, SYSTEM_BUCKETS
 from dynafs.core.ring import file_hash
 from dynafs.errors import StoreError
 from dynafs.local.observe.supervision import cancel_and_wait, supervised
@@ -76,7 +76,7 @@ class AsideCheck:
         if not (self._disk.is_complete and cluster.is_member):
             return False
         bucket = FileName.from_key(key).bucket
-        is_transient = bucket in SYSTEM_BUCKETS and bucket != KEYS_BUCKET
+        is_transient = bucket in SYSTEM_BUCKETS and bucket not in (KEYS_BUCKET, ALIASES_BUCKET)
         if is_transient or cluster.me not in cluster.view.readers(file_hash(key)):
             return True
         if (loading := self._store.load_record(key)) is not None:

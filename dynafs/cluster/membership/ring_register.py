@@ -44,6 +44,7 @@ from dynafs.local.ports import Answer, Clock, Store
 from dynafs.local.ports.unset import unset
 from dynafs.local.storage.directory import (
     FRAGMENTS_FORMAT,
+    IMPORTED_VERSIONS_FORMAT,
     WIRE_7_SETTINGS_FORMAT,
     WIRE_8_SETTINGS_FORMAT,
     WIRE_10_SETTINGS_FORMAT,
@@ -424,6 +425,8 @@ async def store_ring_state(store: Store, state: RingState) -> None:
         await store.progress.raise_format(WIRE_8_SETTINGS_FORMAT)
     if state.has_wire_10:
         await store.progress.raise_format(WIRE_10_SETTINGS_FORMAT)
+    if state.has_wire_12:
+        await store.progress.raise_format(IMPORTED_VERSIONS_FORMAT)
     await store.put_fact(STATE_FACT, encode_ring_state(state))
 
 

@@ -30,7 +30,10 @@ UPLOADS_BUCKET = ".uploads"
 OUTCOMES_BUCKET = ".outcomes"
 TARGETS_BUCKET = ".targets"
 EVENTS_BUCKET = ".events"
-SYSTEM_BUCKETS = frozenset({KEYS_BUCKET, TARGETS_BUCKET, EVENTS_BUCKET, UPLOADS_BUCKET, OUTCOMES_BUCKET})
+ALIASES_BUCKET = ".aliases"
+SYSTEM_BUCKETS = frozenset(
+    {KEYS_BUCKET, TARGETS_BUCKET, EVENTS_BUCKET, UPLOADS_BUCKET, OUTCOMES_BUCKET, ALIASES_BUCKET}
+)
 #: Before a bucket's name: the bucket of its noncurrent versions, which clients cannot name either.
 ROWS_PREFIX = "~"
 _ROWS_KEY_PREFIX = ROWS_PREFIX.encode()
@@ -105,6 +108,10 @@ class FileName:
     def row(self, row_id: str) -> "FileName":
         """Return the name of the row of this file's version with an internal id."""
         return FileName(rows_bucket(self.bucket), f"{self.path}\0{row_id}")
+
+    def alias(self, version_id: str) -> "FileName":
+        """Return the name of the record that resolves an alias of one of this file's versions."""
+        return FileName(ALIASES_BUCKET, f"{self.bucket}\0{self.path}\0{version_id}")
 
     @property
     def is_row(self) -> bool:

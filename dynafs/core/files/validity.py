@@ -6,10 +6,11 @@ from dynafs.core.files.envelope import Envelope
 from dynafs.core.files.history.fields import History
 from dynafs.core.files.history.ids import ID_PATTERN
 from dynafs.core.files.history.locks import NO_LOCK, UNTIL_MS_MAX
+from dynafs.core.files.history.origins import ORIGIN_PATTERN
 from dynafs.core.files.layout import RUNS_MAX
 from dynafs.core.files.manifest import CHUNK_ID_SIZE_BYTES, PAGE_CHUNKS
 from dynafs.core.files.name import check_key
-from dynafs.core.files.version import MODIFIED_FIELD, Record, Version
+from dynafs.core.files.version import MODIFIED_FIELD, ORIGIN_FIELD, Record, Version
 from dynafs.errors import RequestInvalid
 
 #: No header of a response can have these. Tab may stand in it.
@@ -59,6 +60,8 @@ def _check_texts(version: Version) -> None:
         raise RequestInvalid("version", "a control character in its content type, etag or metadata")
     if MODIFIED_FIELD in version.metadata and not _TIME.fullmatch(version.metadata[MODIFIED_FIELD]):
         raise RequestInvalid("version", f"{MODIFIED_FIELD} is no time")
+    if ORIGIN_FIELD in version.metadata and not ORIGIN_PATTERN.fullmatch(version.metadata[ORIGIN_FIELD]):
+        raise RequestInvalid("version", f"{ORIGIN_FIELD} is malformed")
 
 
 def _check_sizes(version: Version) -> None:

@@ -15,6 +15,7 @@ from dynafs.core.files.envelope import Envelope
 from dynafs.core.files.history.fields import History
 from dynafs.core.files.history.ids import NULL_ID, internal_id
 from dynafs.core.files.history.locks import NO_LOCK, Lock
+from dynafs.core.files.history.origins import Origin
 from dynafs.core.files.manifest import Manifest
 
 UPLOAD_ID_SIZE_BYTES = 16
@@ -50,13 +51,17 @@ TAGS_FIELD = "X-Dynafs-Tags"
 ACL_FIELD = "X-Dynafs-Acl"
 #: Unix milliseconds of the last write, if only the tags or the ACL have changed since.
 MODIFIED_FIELD = "X-Dynafs-Modified"
+#: Only in imported versions with history; see `history.origins`.
+ORIGIN_FIELD = "X-Dynafs-Origin"
 #: The checksums of a file under a customer's key, encrypted; see `files.file_key`.
 ENCRYPTED_CHECKSUMS_FIELD = "X-Dynafs-Sealed"
 #: Where a website sends those who ask for the file. Only S3 returns it.
 REDIRECT_FIELD = "X-Amz-Website-Redirect-Location"
 S3_HEADER_FIELDS = HEADER_FIELDS | {REDIRECT_FIELD}
 #: Entries of the metadata that GET does not return.
-HIDDEN_FIELDS = frozenset({TAGS_FIELD, ACL_FIELD, MODIFIED_FIELD, ENCRYPTED_CHECKSUMS_FIELD, REDIRECT_FIELD})
+HIDDEN_FIELDS = frozenset(
+    {TAGS_FIELD, ACL_FIELD, MODIFIED_FIELD, ORIGIN_FIELD, ENCRYPTED_CHECKSUMS_FIELD, REDIRECT_FIELD}
+)
 _OWN_FIELDS = RESPONSE_FIELDS | HIDDEN_FIELDS
 
 
@@ -148,6 +153,15 @@ class Version(msgspec.Struct, frozen=True, array_like=True):
         return NULL_ID if self.history.is_null else self.internal_id
 
     @property
+    def s3_id(self) -> str:
+        """The id that S3 clients see: the alias of an imported version, and otherwise `version_id`."""
+        if self.history is None:
+            return ""
+        if ORIGIN_FIELD in self.metadata and (alias := Origin.parse(self.metadata[ORIGIN_FIELD]).version_id):
+            return alias
+        return NULL_ID if self.history.is_null else self.internal_id
+
+    @property
     def client_stamp(self) -> str:
         """The stamp that clients see.
 
@@ -187,7 +201,7 @@ class Version(msgspec.Struct, frozen=True, array_like=True):
     @property
     def contents(self) -> tuple[object, ...]:
         """The properties visible to readers; versions that share them are interchangeable."""
-        metadata = tuple(one for one in self.metadata.items() if one[0] != MODIFIED_FIELD)
+        metadata = tuple(one for one in self.metadata.items() if one[0] not in (MODIFIED_FIELD, ORIGIN_FIELD))
         return (self.kind, self.etag, self.size_bytes, self.content_type, metadata)
 
 

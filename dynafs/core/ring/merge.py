@@ -21,7 +21,8 @@ The fields are merged as follows:
     has_history, has_policies,        set if set on either side. Several sets of store keys set `has_wire_8`
       has_raised_n, has_used_code,
       has_wire_6, has_wire_7,
-      has_wire_8, has_wire_10
+      has_wire_8, has_wire_10,
+      has_wire_12
     expelled nodes and keys           those of both sides, unless an operator chooses against a recovery. Two gossip
                                       salts give a third
     pinned keys                       those of both sides, the prevailing side's first; none of a guess

@@ -35,7 +35,9 @@ WIRE_7_FORMAT = 4
 WIRE_8_FORMAT = 5
 #: Nodes before wire version 10 refuse it; they would misread newer settings.
 WIRE_10_FORMAT = 6
-_LATER_FORMATS = (VARIABLE_N_FORMAT, CODE_FORMAT, WIRE_7_FORMAT, WIRE_8_FORMAT, WIRE_10_FORMAT)
+#: Nodes before wire version 12 refuse it; they would misread imported versions.
+WIRE_12_FORMAT = 7
+_LATER_FORMATS = (VARIABLE_N_FORMAT, CODE_FORMAT, WIRE_7_FORMAT, WIRE_8_FORMAT, WIRE_10_FORMAT, WIRE_12_FORMAT)
 STATE_SIZE_BYTES_MAX = 4 << 20
 MEMBERS_MAX = 4096
 _OWNER_SIZE_BYTES = 2
@@ -108,6 +110,7 @@ class _PackedState(msgspec.Struct, array_like=True):
     unmet: tuple[str, ...] = ()
     given_up: tuple[str, ...] = ()
     has_wire_10: bool = False
+    has_wire_12: bool = False
 
 
 _decoder = msgspec.msgpack.Decoder(_PackedState)
@@ -115,6 +118,8 @@ _decoder = msgspec.msgpack.Decoder(_PackedState)
 
 def wire_version_min(state: RingState) -> int:
     """Return the oldest wire version whose nodes would not damage the data of this cluster, 0 for any."""
+    if state.has_wire_12:
+        return features.HAS_WIRE_12.since
     if state.has_wire_10:
         return features.HAS_WIRE_10.since
     if state.has_wire_8:
@@ -158,12 +163,15 @@ def encode_ring_state(state: RingState) -> bytes:
         descent=state.descent,
         unmet=state.unmet,
         has_wire_10=state.has_wire_10,
+        has_wire_12=state.has_wire_12,
     )
     return wrap(_format_of(state), msgspec.msgpack.encode(packed))
 
 
 def _format_of(state: RingState) -> int:
     """The result must never change for a state that a release can store, because decoding checks it."""
+    if state.has_wire_12:
+        return WIRE_12_FORMAT
     if state.has_wire_10:
         return WIRE_10_FORMAT
     if state.has_wire_8:
@@ -217,6 +225,7 @@ def _unpack_state(packed: _PackedState) -> RingState:
         descent=packed.descent,
         unmet=packed.unmet,
         has_wire_10=packed.has_wire_10,
+        has_wire_12=packed.has_wire_12,
     )
 
 

@@ -142,6 +142,7 @@ _REFUSALS: Mapping[type[errors.DynafsError], tuple[int, str]] = {
     errors.NotSupported: (501, "NotImplemented"),
     errors.MethodNotAllowed: (405, "MethodNotAllowed"),
     errors.Overloaded: (503, "SlowDown"),
+    errors.ImportUnderWay: (503, "ImportUnderWay"),
     errors.CustomerKeyRequired: (400, "InvalidRequest"),
     errors.CustomerKeyUnexpected: (400, "InvalidRequest"),
     errors.CustomerKeyWrong: (403, "AccessDenied"),
@@ -249,12 +250,12 @@ def error_parts(
     elif isinstance(error, errors.MethodNotAllowed):
         fields["Allow"] = str(error.evidence.get("allowed", ""))
     elif isinstance(error, errors.VersionIsMarker):
-        fields |= {MARKER_HEADER: "true", VERSION_HEADER: error.version_id, "Allow": "DELETE"}
+        fields |= {MARKER_HEADER: "true", VERSION_HEADER: error.s3_id, "Allow": "DELETE"}
         body["ResourceType"] = "DeleteMarker"
         if error.modified_unix_ms:
             fields["Last-Modified"] = http_date(error.modified_unix_ms // 1000)
     elif isinstance(error, errors.NotFound) and error.marker_id:
-        fields |= {MARKER_HEADER: "true", VERSION_HEADER: error.marker_id}
+        fields |= {MARKER_HEADER: "true", VERSION_HEADER: error.s3_id}
     return status, fields, document("Error", body, has_namespace=False)
 
 

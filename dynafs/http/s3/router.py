@@ -365,7 +365,7 @@ class S3Router:
         can_name_version = route.kind == "object" and action is not Action.PUT_FILE
         given_id = call.parsed.query.get("versionId") if can_name_version else None
         if given_id is not None:
-            version_id = await named_version(self._services, call.bucket, given_id)
+            version_id = await named_version(self._services, call.bucket, call.parsed.key, given_id)
             call = replace(call, version_id=version_id, access=call.access.on_version(version_id))
         try:
             operation = await _check_request(call.access, route, call.parsed, call.version_id)

@@ -46,10 +46,10 @@ class VersionListingOperations:
         services = self._services
         after = Position(key_marker)
         await services.buckets.find(bucket)
-        if await named_version(services, bucket, id_marker):
+        if version_id := await named_version(services, bucket, key_marker, id_marker):
             if not key_marker:
                 raise S3Error("InvalidArgument", "a version-id-marker needs a key-marker")
-            after = Position(key_marker, check_version_id(id_marker))
+            after = Position(key_marker, check_version_id(version_id))
         if not query.keys_max:
             return VersionListing([], [], None)
         return await services.history.list_versions(bucket, query.prefix, query.delimiter, after, query.keys_max)
@@ -74,7 +74,7 @@ class VersionListingOperations:
     async def _element(self, call: S3Call, query: ListingQuery, listed: ListedVersion) -> str:
         version = listed.version
         common = (
-            f"<Key>{escaped(query.encode(listed.path))}</Key><VersionId>{listed.version_id}</VersionId>"
+            f"<Key>{escaped(query.encode(listed.path))}</Key><VersionId>{version.s3_id or NULL_ID}</VersionId>"
             f"<IsLatest>{'true' if listed.is_latest else 'false'}</IsLatest>"
             f"<LastModified>{iso_time(version.modified_ms)}</LastModified>{OWNER_ELEMENT}"
         )

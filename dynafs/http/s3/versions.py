@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator, Awaitable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 
 from dynafs.core.access import Action
-from dynafs.core.files import Version
+from dynafs.core.files import FileName, Version
 from dynafs.core.files.history.ids import NULL_ID
 from dynafs.errors import NotFound, OutcomeUnknown, PreconditionFailed, VersionIsMarker
 from dynafs.http.access.permissions import Access
@@ -38,12 +38,14 @@ async def is_versioned(services: Services, bucket: str) -> bool:
         return False
 
 
-async def named_version(services: Services, bucket: str, given: str | None) -> str | None:
-    """Return the version id that a request means, None for the file itself.
+async def named_version(services: Services, bucket: str, path: str, given: str | None) -> str | None:
+    """Return our id of the version that a request means, None for the file itself.
 
     In an unversioned bucket "null" is the file itself, and takes no further right. Authorize and act on the same
     result: versioning may be enabled between two calls.
     """
+    if given and "-" in given:
+        return await services.aliases.resolve(FileName(bucket, path), given)
     return None if given in ("", NULL_ID) and not await is_versioned(services, bucket) else given
 
 
@@ -75,7 +77,7 @@ def refusing_current_marker() -> Iterator[None]:
     except NotFound as error:
         if not error.marker_id:
             raise
-        raise VersionIsMarker(str(error.evidence["name"]), error.marker_id, 0) from None
+        raise VersionIsMarker(str(error.evidence["name"]), error.s3_id, 0) from None
 
 
 async def changed_in_place(services: Services, bucket: str, change: Awaitable[Version]) -> dict[str, str]:
@@ -90,4 +92,4 @@ async def changed_in_place(services: Services, bucket: str, change: Awaitable[Ve
             version = await change
     except (PreconditionFailed, OutcomeUnknown):
         raise S3Error("OperationAborted", "other clients write this object; try again") from None
-    return await version_field(services, bucket, version.version_id)
+    return await version_field(services, bucket, version.s3_id)

@@ -89,10 +89,12 @@ WIRE_7_SETTINGS_FORMAT = 6
 WIRE_8_SETTINGS_FORMAT = 7
 #: Likewise for wire version 10.
 WIRE_10_SETTINGS_FORMAT = 8
+#: Versions may have an origin, which earlier versions would show as metadata, and an alias, which they would not find.
+IMPORTED_VERSIONS_FORMAT = 9
 #: The format of a new directory.
 FIRST_FORMAT = 1
 #: The highest format that this version reads.
-DIRECTORY_FORMAT = WIRE_10_SETTINGS_FORMAT
+DIRECTORY_FORMAT = IMPORTED_VERSIONS_FORMAT
 GENERATION_SIZE_BYTES = 4
 PRIVATE_DIRECTORY = 0o700
 OTHERS = 0o077

@@ -34,6 +34,7 @@ from dynafs.core.files.version import (
     ENCRYPTED_CHECKSUMS_FIELD,
     HEADER_FIELDS,
     MODIFIED_FIELD,
+    ORIGIN_FIELD,
     PART_CHECKSUMS_FIELD,
     REDIRECT_FIELD,
     TAGS_FIELD,
@@ -82,6 +83,7 @@ class Attributes(NamedTuple):
             outdated = CHECKSUM_FIELDS | {PART_CHECKSUMS_FIELD, ENCRYPTED_CHECKSUMS_FIELD}
             found = {name: value for name, value in found.items() if name not in outdated} | self.checksum
         found.pop(MODIFIED_FIELD, None)
+        found.pop(ORIGIN_FIELD, None)
         if self.keeps_date:
             found[MODIFIED_FIELD] = str(version.modified_ms)
         for field, value in (TAGS_FIELD, self.tags), (ACL_FIELD, self.acl), (REDIRECT_FIELD, self.redirect):

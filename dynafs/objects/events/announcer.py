@@ -182,7 +182,7 @@ class Announcement(NamedTuple):
     def _removal(self, version: Version, sequencer: int) -> Event:
         name = self.name
         now_ms = self.announcer.clock.wall_ms()
-        return Event(DELETE, name.bucket, name.path, now_ms, sequencer, version.version_id or NULL_ID, self.cause.actor)
+        return Event(DELETE, name.bucket, name.path, now_ms, sequencer, version.s3_id or NULL_ID, self.cause.actor)
 
     def _intent(self, upload_id: bytes) -> QueuedEvent:
         name = self.name

@@ -18,7 +18,7 @@ CODED = ring_of("abc bcd", "aabbcc bbccdd", code="4+2")
 BASE = stable(RING)
 FLAGS = (
     *("has_raised_n", "has_history", "has_policies", "has_used_code"),
-    *("has_wire_6", "has_wire_7", "has_wire_8", "has_wire_10"),
+    *("has_wire_6", "has_wire_7", "has_wire_8", "has_wire_10", "has_wire_12"),
 )
 OTHER_LAYOUTS = [
     CODED,

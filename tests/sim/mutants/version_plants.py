@@ -10,6 +10,7 @@ from dynafs.cluster.coordinator.commit_gate import CommitGate
 from dynafs.cluster.coordinator.history import rows
 from dynafs.cluster.coordinator.history.clocks import OwnerClocks
 from dynafs.cluster.coordinator.history.head_goal import HeadGoal
+from dynafs.core.files.history import rule
 from dynafs.core.files.history.changes import Purge
 from dynafs.core.files.history.fields import Note
 from dynafs.core.files.history.ids import NUMBER_MAX
@@ -39,6 +40,10 @@ def _skip_default(self, draft):
     """Give a new version no default retention."""
     self._versioning = replace(self._versioning, default_retention=None)
     return _add(self, draft)
+
+
+def _accept_any_import(*_):
+    """Add an imported version although the file has it, or a later one."""
 
 
 async def _drop_note(self, *_):
@@ -137,6 +142,7 @@ VERSION_PLANTS = {
     "batch-note-cut-short": [(Note, "row_ids", property(_first_row_only))],
     "version-not-archived": [(Rule, "add", _skip_archive)],
     "null-version-kept": [(Rule, "add", _keep_old_null)],
+    "late-import-accepted": [(rule, "_check_follows", _accept_any_import)],
     "note-dropped": [(rows.Rows, "apply_note", _drop_note)],
     "note-ignored": [(rows, "version_in", _ignore_note)],
     "note-without-acl": [(Rule, "amend", _forget_acl)],

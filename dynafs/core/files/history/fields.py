@@ -42,7 +42,8 @@ class History(msgspec.Struct, frozen=True, array_like=True):
 
     revision: a hybrid time that grows with each change of the head. A row has the revision of the head that it was
         written from. Stamps cannot serve this purpose, because repairs renew them.
-    number: the revision that created the version, or 0 in a tombstone that is not a version.
+    number: the revision that created the version, or 0 in a tombstone that is not a version. An imported version has
+        the number of its origin.
     is_null: whether the version was written while versioning was off or suspended.
 
     These fields are set only in heads:

@@ -21,12 +21,13 @@ from dynafs.core.files.history.changes import (
     SetTags,
 )
 from dynafs.core.files.history.fields import History, Note
-from dynafs.core.files.history.ids import internal_id
+from dynafs.core.files.history.ids import NULL_ID, internal_id
 from dynafs.core.files.history.locks import NO_LOCK, Retention
+from dynafs.core.files.history.origins import Origin
 from dynafs.core.files.history.rows import amended, resolve, row_of
 from dynafs.core.files.history.times import AgreedTime
 from dynafs.core.files.name import FileName
-from dynafs.core.files.version import TAGS_FIELD, UNSTAMPED, Version, VersionKind
+from dynafs.core.files.version import ORIGIN_FIELD, TAGS_FIELD, UNSTAMPED, Version, VersionKind
 from dynafs.core.files.versioning import Versioning
 from dynafs.errors import LockNotEnabled, NotFound, PreconditionFailed, VersionIsMarker, VersionLocked
 
@@ -48,7 +49,11 @@ class HistoryStep(NamedTuple):
 
 def no_file(name: FileName, head: Version | None) -> NotFound:
     """Return the error for a head that holds no file."""
-    return NotFound("file", str(name), head.version_id if head is not None and head.is_marker else "")
+    if head is None or not head.is_marker:
+        return NotFound("file", str(name))
+    error = NotFound("file", str(name), head.version_id)
+    error.s3_id = head.s3_id
+    return error
 
 
 def no_version(name: FileName, version_id: str) -> NotFound:
@@ -59,7 +64,9 @@ def no_version(name: FileName, version_id: str) -> NotFound:
 def check_is_file(name: FileName, version: Version) -> Version:
     """Return a version that was asked for by its id. Raises VersionIsMarker."""
     if version.is_marker:
-        raise VersionIsMarker(str(name), version.version_id, version.modified_ms)
+        error = VersionIsMarker(str(name), version.version_id, version.modified_ms)
+        error.s3_id = version.s3_id
+        raise error
     return version
 
 
@@ -88,6 +95,8 @@ def target_id(name: FileName, head: Version | None, change: HeadChange) -> str:
             raise failure
         if not (is_file or change.draft.is_file or change.marks_missing):
             raise no_file(name, head)
+        if ORIGIN_FIELD in change.draft.metadata and head is not None and head.is_version:
+            _check_follows(change.draft, head)
         return ""
     if isinstance(change, PurgeMany):
         if not noncurrent_purges(head, change):
@@ -104,6 +113,12 @@ def target_id(name: FileName, head: Version | None, change: HeadChange) -> str:
     if head is None or not (row_id := resolve(head, change.version_id)):
         raise no_version(name, change.version_id)
     return row_id
+
+
+def _check_follows(imported: Version, head: Version) -> None:
+    """Refuse a repeated or late write of an imported version, which would put the versions out of order."""
+    if Origin.parse(imported.metadata[ORIGIN_FIELD]).number <= head.number:
+        raise PreconditionFailed("version", head.etag or None)
 
 
 def adopted(plain: Version) -> Version:
@@ -151,17 +166,21 @@ class Rule:
         head = self._head
         before = self._next
         is_null = not self._versioning.is_enabled
+        number = before.revision
         lock = draft.lock
         default = self._versioning.default_retention
+        if ORIGIN_FIELD in draft.metadata:
+            number, version_id = Origin.parse(draft.metadata[ORIGIN_FIELD])
+            is_null = version_id == NULL_ID
+            default = None
         if lock != NO_LOCK:
             check_lockable(self._name.bucket, self._versioning)
         if draft.is_file and lock.retention is None and default is not None:
             lock = replace(lock, retention=Retention(default.mode, default.until_ms(self._now.counted_ms)))
         # The null version that this replaces may be in a row; the caller passes it to `check_purge`.
         note = Note(before.null_id, is_removed=True) if is_null and before.null_id else None
-        number = before.revision
         history = History(
-            number,
+            max(before.revision, number),
             number,
             is_null,
             not draft.is_file,

@@ -44,7 +44,7 @@ class AttributeOperations:
         if not wanted <= found.keys():
             raise S3Error("InvalidArgument", f"X-Amz-Object-Attributes: name some of {', '.join(found)}")
         shown = {name: value for name, value in found.items() if name in wanted}
-        fields = await version_field(self._services, call.bucket, version.version_id)
+        fields = await version_field(self._services, call.bucket, version.s3_id)
         fields["Last-Modified"] = http_date(version.modified_ms // 1000)
         return xml_response("GetObjectAttributesResponse", shown, headers=fields)
 

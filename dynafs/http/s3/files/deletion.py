@@ -108,7 +108,9 @@ class DeletionOperations:
         except DynafsError as error:
             outcome = error
         deleted = deletion.result_of(outcome)
-        fields = {VERSION_HEADER: deleted.version_id} if deleted.version_id else {}
+        # The client may have named the version by its alias.
+        shown_id = deleted.version_id if call.version_id is None else call.parsed.query["versionId"]
+        fields = {VERSION_HEADER: shown_id} if shown_id else {}
         return ReadyResponse(204, fields | ({MARKER_HEADER: "true"} if deleted.is_marker else {}))
 
     async def delete_many(self, call: S3Call) -> web.StreamResponse:
@@ -222,7 +224,7 @@ class _Entry:
         services = self._services
         element = self._element
         call = replace(self._call, access=self._call.access.for_one_file())
-        version_id = await named_version(services, call.bucket, self.version_id)
+        version_id = await named_version(services, call.bucket, self.path, self.version_id)
         access = call.access.on_version(version_id).given({IF_MATCH: present(element.get("ETag"))})
         await access.require(action_on(Action.DELETE_FILE, version_id), call.bucket, self.path)
         name = FileName.parse(call.bucket, self.path)
@@ -248,7 +250,7 @@ class _Entry:
             self._fail(error)
             return
         if deleted.is_marker:
-            self.report |= {"DeleteMarker": True, "DeleteMarkerVersionId": deleted.version_id}
+            self.report |= {"DeleteMarker": True, "DeleteMarkerVersionId": self.version_id or deleted.version_id}
 
     def _fail(self, error: DynafsError) -> None:
         refusal = refusal_of(with_bucket(error, self._call.request.subject))

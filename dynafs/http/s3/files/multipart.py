@@ -145,7 +145,7 @@ class MultipartOperations:
             call.customer_key,
             source.customer_key,
         )
-        fields = await version_field(services, source.name.bucket, version.version_id, SOURCE_VERSION_HEADER)
+        fields = await version_field(services, source.name.bucket, version.s3_id, SOURCE_VERSION_HEADER)
         return xml_response(
             "CopyPartResult",
             {

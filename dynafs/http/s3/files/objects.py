@@ -140,7 +140,7 @@ class ObjectOperations:
             reading_tags = action_on(Action.GET_FILE_TAGS, version_id)
             if await access.includes(reading, reading_tags, name.bucket, name.path, file=version):
                 fields[COUNT_HEADER] = str(len(tags))
-        fields |= await version_field(services, name.bucket, version.version_id)
+        fields |= await version_field(services, name.bucket, version.s3_id)
         if version.history is not None:
             lock = await access.visible_lock(name, version)
             fields |= lock_fields(lock)
@@ -220,7 +220,9 @@ class ObjectOperations:
                 copying = services.gateway.copy(source, write, attributes)
             copied = await written(copying, name)
         version, encrypted = self._apply_key(copied.receipt.version, call.customer_key)
-        fields = await version_field(services, source.name.bucket, copied.source_version_id, SOURCE_VERSION_HEADER)
+        read = call.request.subject.version  # None for a retry, which has not read the source again
+        source_id = (read and read.s3_id) or copied.source_version_id
+        fields = await version_field(services, source.name.bucket, source_id, SOURCE_VERSION_HEADER)
         fields |= new_version_field(version.version_id)
         fields |= await expiration_of(services, name, version)
         return xml_response(

@@ -83,7 +83,7 @@ class AclOperations:
         services = self._services
         version = await services.gateway.newest(call.name, call.version_id)
         await call.access.confirm(reading_acl(call.version_id), call.name, version)
-        fields = await version_field(services, call.bucket, version.version_id)
+        fields = await version_field(services, call.bucket, version.s3_id)
         rules = await services.bucket_policies.acl_rules(call.bucket)
         acl = acl_of(version)
         if rules.follows_acls:
@@ -104,7 +104,7 @@ class AclOperations:
             change = replace_acl(call.access, call.name, call.version_id, acl)
             return web.Response(headers=await changed_in_place(services, call.bucket, change))
         version = await services.gateway.newest(call.name, call.version_id)
-        return web.Response(headers=await version_field(services, call.bucket, version.version_id))
+        return web.Response(headers=await version_field(services, call.bucket, version.s3_id))
 
 
 def public_rights(headers: Headers) -> tuple[BucketRight, ...]:

@@ -86,4 +86,4 @@ class LockOperations:
         with refusing_current_marker():
             version = await self._services.gateway.change(call.name, change)
         call.request.details["version_id"] = version.version_id
-        return web.Response(headers=await version_field(self._services, call.bucket, version.version_id))
+        return web.Response(headers=await version_field(self._services, call.bucket, version.s3_id))

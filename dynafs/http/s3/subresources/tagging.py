@@ -22,7 +22,7 @@ class TaggingOperations:
         """Show the tags of a file."""
         with refusing_current_marker():
             version = await tagged_version(call.access, call.name, call.version_id)
-        fields = await version_field(self._services, call.bucket, version.version_id)
+        fields = await version_field(self._services, call.bucket, version.s3_id)
         return xml_response("Tagging", tag_set(tags_of(version)), headers=fields)
 
     async def replace(self, call: S3Call) -> web.StreamResponse:

@@ -1,0 +1,74 @@
+"""Writes versions that come from another store, with their ETags, dates and ids.
+
+No API offers this: a client could otherwise backdate a version, or store one without the bucket's default retention.
+"""
+
+from collections.abc import AsyncIterator
+from functools import partial
+
+from msgspec.structs import replace
+
+from dynafs.cluster.coordinator.commit import Committer
+from dynafs.core.causality.stamp import COUNTER_BITS
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.history.changes import Add
+from dynafs.core.files.history.origins import Origin
+from dynafs.core.files.version import MODIFIED_FIELD, ORIGIN_FIELD
+from dynafs.core.wire.features import IMPORTED_VERSIONS
+from dynafs.objects.catalog.aliases import Aliases
+from dynafs.objects.catalog.buckets import Buckets
+from dynafs.objects.catalog.upgrade_gate import UpgradeGate
+from dynafs.objects.contents.chunker import BodyInfo
+from dynafs.objects.contents.upload import Uploader
+from dynafs.objects.gateway.planner import Planner
+from dynafs.objects.gateway.requests import Write
+
+
+class ImportGateway:
+    """Adds imported versions to existing buckets. They cause no event, and are not encrypted."""
+
+    def __init__(
+        self,
+        buckets: Buckets,
+        planner: Planner,
+        uploader: Uploader,
+        committer: Committer,
+        aliases: Aliases,
+        upgrade: UpgradeGate,
+    ) -> None:
+        self._buckets = buckets
+        self._planner = planner
+        self._uploader = uploader
+        self._committer = committer
+        self._aliases = aliases
+        self._upgrade = upgrade
+
+    async def add(self, name: FileName, origin: Origin, draft: Version, contents: AsyncIterator[bytes] | bytes) -> None:
+        """Make a version or a delete marker current. The versions of a file must be added oldest first.
+
+        draft: has the size, type, ETag, metadata and lock; a tombstone for a marker. Its retention may have ended.
+
+        Raises PreconditionFailed if a versioned file already has this version or a later one, and like
+        `FileGateway.put`. After an error the version may exist without its alias, which `Aliases.store` then adds.
+        """
+        if (await self._buckets.versioning(name.bucket)).is_versioned:
+            await self._upgrade.require(IMPORTED_VERSIONS)
+            date = {ORIGIN_FIELD: str(origin)}
+        else:
+            date = {MODIFIED_FIELD: str(origin.number >> COUNTER_BITS)}
+        version = await self._store(name, replace(draft, metadata=draft.metadata | date), contents)
+        await self._aliases.store(name, version)
+
+    async def _store(self, name: FileName, draft: Version, contents: AsyncIterator[bytes] | bytes) -> Version:
+        planner = self._planner
+        write = Write(name, event="")
+        async with planner.protect_bucket(write) as policy:
+            target = await planner.target(write, policy)
+            if not draft.is_file:
+                return (await self._committer.change(name.key, Add(draft, marks_missing=True), target.policy)).version
+            body = BodyInfo(draft.size_bytes, draft.content_type, draft.metadata)
+            plan = planner.plan(target._replace(lock=draft.lock), policy, body)
+            plan = plan._replace(describe=partial(replace, etag=draft.etag))
+            if isinstance(contents, bytes):
+                return (await self._uploader.store(plan, contents)).version
+            return (await self._uploader.upload(plan, contents)).version
