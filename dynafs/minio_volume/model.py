@@ -1,0 +1,126 @@
+"""What a volume holds, whatever its layout."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from enum import Enum, auto
+from typing import NamedTuple, Protocol
+
+#: MinIO's own folder on each drive.
+SYSTEM = ".minio.sys"
+NULL_ID = "null"
+#: Begins the names of the metadata that MinIO keeps for itself.
+INTERNAL = "x-minio-internal-"
+
+
+class Unreadable(Exception):
+    """Something is damaged, missing, or in a format that is not supported."""
+
+
+class Care(Enum):
+    """How a version is read. Each way is slower than the one before, and is tried if that has failed.
+
+    NONE: only the shards that are needed.
+    REPAIR: all shards. Where parity shows damage, their hashes find the intact ones.
+    HASHES: the hash of every shard is checked. This alone verifies a version whose ETag is random, as it is under
+        MinIO's --no-compat.
+    """
+
+    NONE = auto()
+    REPAIR = auto()
+    HASHES = auto()
+
+
+class StoredBytes(Protocol):
+    """The bytes of a version as MinIO has stored them, which may be compressed."""
+
+    def read(self, care: Care) -> Iterator[bytes]:
+        """Yield the bytes in pieces. Raises Unreadable."""
+        ...
+
+    @property
+    def is_confirmed(self) -> bool:
+        """Whether the last read has verified all bytes by itself."""
+        ...
+
+
+class Checksum(NamedTuple):
+    """The checksum that a client sent with an object.
+
+    algorithm: in lower case, as in S3's header.
+    is_composite: whether it is the checksum of the checksums of the parts.
+    parts: those checksums, if they are kept.
+    """
+
+    algorithm: str
+    digest: bytes
+    is_composite: bool = False
+    parts: Sequence[bytes] = ()
+
+
+class StoredVersion(NamedTuple):
+    """A version or a delete marker.
+
+    id: a UUID, or NULL_ID.
+    headers: the stored headers and the `etag`, with names in lower case.
+    part_sizes: the plain size of each part. An object that was sent in one piece has one part.
+    stored: None for a delete marker.
+    obstacle: why it cannot be read; empty if nothing is known against that.
+    has_digest: whether its contents can be verified.
+    """
+
+    id: str
+    modified_ns: int
+    headers: Mapping[str, str] = {}
+    part_sizes: Sequence[int] = ()
+    stored: StoredBytes | None = None
+    is_compressed: bool = False
+    checksum: Checksum | None = None
+    obstacle: str = ""
+    has_digest: bool = True
+
+    @property
+    def is_marker(self) -> bool:
+        """Whether it is a delete marker."""
+        return self.stored is None
+
+    @property
+    def size_bytes(self) -> int:
+        """The size of its plain contents."""
+        return sum(self.part_sizes)
+
+    @property
+    def etag(self) -> str:
+        """Its ETag, without quotes."""
+        return self.headers.get("etag", "")
+
+
+class Entry(NamedTuple):
+    """An object, or something in a bucket's folder that is none.
+
+    path: BUCKET/KEY.
+    versions: oldest first.
+    obstacle: why the object's versions are unknown.
+    is_stray: whether it is a file that MinIO does not serve.
+    """
+
+    path: str
+    versions: Sequence[StoredVersion] = ()
+    obstacle: str = ""
+    is_stray: bool = False
+
+
+def obstacle_in(internal: Mapping[str, bytes]) -> str:
+    """Return why a version cannot be read, given its internal metadata without the prefix; empty if it can."""
+    if any(name.startswith("server-side-encryption") for name in internal):
+        return "it is encrypted"
+    if internal.get("transition-status") == b"complete":
+        return "its contents are in a remote tier"
+    if internal.get("compression", b"") not in (b"", b"klauspost/compress/s2", b"golang/snappy/LZ77"):
+        return "it is compressed in an unknown format"
+    return ""
+
+
+def reason_of(error: OSError | Unreadable) -> str:
+    """Return the words for an error, with the file that it concerns."""
+    if isinstance(error, Unreadable) or not error.filename:
+        return str(error)
+    return f"{error.filename}: {error.strerror}"
