@@ -51,7 +51,7 @@ ENV DYNAFS_DATA=/data DYNAFS_LISTEN=::
 HEALTHCHECK --interval=2s --timeout=20s --start-period=10s --retries=5 \
     CMD ["python", "-c", "import json, os, ssl, urllib.request as u; \
 given = os.environ['DYNAFS_DATA']; \
-files = [data + '/managed/endpoint.json' for data in (given, *given.split(':'))]; \
+files = [data + store + '/managed/endpoint.json' for data in (given, *given.split(':')) for store in ('', '/.dynafs')]; \
 found = next((json.load(open(file)) for file in files if os.path.exists(file)), {'url': 'http://127.0.0.1:8080'}); \
 node = found.get('machine_url') or found['url']; \
 direct = u.build_opener(u.ProxyHandler({}), u.HTTPSHandler(context=ssl._create_unverified_context())); \

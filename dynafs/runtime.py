@@ -54,6 +54,7 @@ async def serve(
     watch: Callable[[Services], Awaitable[None]] | None = None,
     origins: dict[str, Origin] | None = None,
     is_provisioning: bool = False,
+    importer: Callable[[Services], Awaitable[None]] | None = None,
 ) -> bool:
     """Run a node until `stopped` is set or an operator orders a restart; return whether it should start again.
 
@@ -61,6 +62,7 @@ async def serve(
     alongside, watch: run from when the node listens until it stops.
     first_copies, origins: the replicas that the node's machine starts with, and where each setting came from.
     is_provisioning: if true, S3 serves nothing until `on_started` resets this flag in the node's status.
+    importer: runs once the node listens. Clients are refused until it resets `is_importing` in the node's status.
     """
     restarted = asyncio.Event()
     node = Node(settings, restart=restarted.set, check_restart=check_restart)
@@ -68,6 +70,7 @@ async def serve(
     asyncio.get_running_loop().set_exception_handler(partial(_on_loop_failure, node))
     node.status.is_starting = on_started is not None
     node.status.is_provisioning = is_provisioning
+    node.status.is_importing = importer is not None
     node.status.first_copies = first_copies or FirstCopies()
     node.status.setting_origins = origins or {}
     waits: list[asyncio.Future[Any]] = [asyncio.create_task(event.wait()) for event in (stopped, restarted)]
@@ -87,6 +90,8 @@ async def serve(
             waits.append(asyncio.create_task(_finish_start(node, on_started)))
         if alongside is not None:
             waits.append(supervised("work for the machine", lambda: alongside(node.services)))
+        if importer is not None:
+            waits.append(supervised("import", lambda: importer(node.services)))
         if watch is not None:
             waits.append(supervised("watch of the event loop", lambda: watch(node.services)))
         waits.append(asyncio.create_task(report_rest(node.store.is_resting)))

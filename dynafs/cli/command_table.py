@@ -82,7 +82,7 @@ TASKS = {
         Entry("share", "files.share:share", "Print a link to one object that works without a key."),
     ),
     "Running nodes": (
-        Entry("minio", "minio.server.command:minio_app", "Run a node with MinIO's command line and variables."),
+        Entry("minio", "minio.server.command:minio_app", "Run a node in place of MinIO, also on its old volume."),
         Entry("join-token", "operating.join_token:join_token", "Print a single-use token for `dynafs serve --join`."),
         Entry("config", "inspection.config:config_app", "Show or check the settings of nodes."),
         Entry("logs", "inspection.logs:logs", "Show the recent log events of all nodes."),

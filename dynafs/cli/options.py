@@ -16,6 +16,7 @@ import typer
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import err
 from dynafs.config.endpoint import ENDPOINT_FILE, MANAGED_FOLDER, Endpoint, read_endpoint
+from dynafs.config.imported_store import store_in
 from dynafs.config.user_files import read_text, user_path
 from dynafs.errors import ConfigError
 
@@ -68,7 +69,7 @@ def data_directories(context: typer.Context, environment: Mapping[str, str]) -> 
 
 def data_directory(context: typer.Context, environment: Mapping[str, str]) -> Path | None:
     """Return the directory in --data, else in DYNAFS_DATA; of several, the first whose disk is there."""
-    paths = data_directories(context, environment)
+    paths = map(store_in, data_directories(context, environment))
     return min(paths, key=lambda path: not os.path.lexists(path / MANAGED_FOLDER / ENDPOINT_FILE), default=None)
 
 

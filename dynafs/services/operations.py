@@ -25,6 +25,7 @@ from dynafs.admin.status.absence_problems import hidden_problems
 from dynafs.admin.status.bucket_problems import with_quorums
 from dynafs.admin.status.changes import Changes
 from dynafs.admin.status.fork_problems import split_problem, unmet_problem
+from dynafs.admin.status.import_problems import import_problems
 from dynafs.admin.status.link_problems import duplicate_problem
 from dynafs.admin.status.orphan_problems import orphan_problems
 from dynafs.admin.status.past_losses import PastLosses
@@ -242,6 +243,7 @@ class OperationServices(PlacementServices):
         """Only an operator ends the further ones, so they are not for `ring check`, on which rolling restarts wait."""
         assertions = assertion_problems(self.cluster.me, self._dependencies.failed_assertions())
         return [
+            *import_problems(self.status.import_progress),
             *map(duplicate_problem, self._dependencies.duplicates()),
             *self.own_problems(),
             *self._past_losses.problems(),

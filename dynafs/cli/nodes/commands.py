@@ -11,6 +11,7 @@ from dynafs.cli.options import JsonOption, data_directories, data_directory, dir
 from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.config import joined
 from dynafs.config.defaults import MACHINE_NODES_MAX, PORT_OFFSET_MAX
+from dynafs.config.imported_store import store_in
 from dynafs.config.user_files import user_path
 from dynafs.core.ring.names import COPIES_MAX, excerpt, is_address
 from dynafs.system import loading_modules
@@ -133,7 +134,7 @@ def launch_of(
     """Return the launch for a command's options; exit if they do not fit together."""
     from dynafs.cli.nodes.launch import Launch  # noqa: PLC0415
 
-    paths = [data] if data else _directories(context, config)
+    paths = [data] if data else [store_in(path) for path in _directories(context, config)]
     if len(paths) > 1:
         fail("DYNAFS_DATA names several directories; choose one node with --data", EXIT_USAGE)
     data = next(iter(paths), None)
@@ -184,12 +185,14 @@ def serve(
     keeps two replicas on two disks, and three on more.
     """
     with loading_modules():
+        from dynafs.cli.nodes.imported import GivenDirectories, resuming_import  # noqa: PLC0415
         from dynafs.cli.nodes.machine.directories import is_machine  # noqa: PLC0415
         from dynafs.cli.nodes.machine.serving import run_machine  # noqa: PLC0415
         from dynafs.cli.nodes.serving import run_launch  # noqa: PLC0415
         from dynafs.cli.nodes.start_check import run_check  # noqa: PLC0415
 
-    data = data or _directories(context, config)
+    found = GivenDirectories(data or _directories(context, config))
+    data = found.stores
     first = next(iter(data), None)
     launch = launch_of(
         context,
@@ -209,10 +212,12 @@ def serve(
         run_check(launch, data, nodes_per_disk, with_peers=True, as_json=as_json)
     elif as_json:
         fail("dynafs serve has no option --json without --check; log.format sets the format of the log", EXIT_USAGE)
-    elif is_machine(data, nodes_per_disk):
-        run_machine(launch, data, nodes_per_disk)
     else:
-        run_launch(launch)
+        with resuming_import(found):
+            if is_machine(data, nodes_per_disk):
+                run_machine(launch, data, nodes_per_disk, found.calls)
+            else:
+                run_launch(launch)
 
 
 @config_app.command("check")
@@ -237,11 +242,12 @@ def check_config(
 
     It writes nothing and contacts no other node; `dynafs serve --check` also tries the peers.
     """
+    from dynafs.cli.nodes.imported import GivenDirectories  # noqa: PLC0415
     from dynafs.cli.nodes.start_check import run_check  # noqa: PLC0415
 
     if file and config:
         fail("name the settings file once: as FILE or with --config", EXIT_USAGE)
-    data = data or _directories(context, file or config)
+    data = GivenDirectories(data or _directories(context, file or config)).stores
     first = next(iter(data), None)
     launch = launch_of(
         context,

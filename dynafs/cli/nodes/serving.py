@@ -13,6 +13,7 @@ import uvloop
 
 from dynafs.cli.nodes.errors import message_with_advice
 from dynafs.cli.nodes.habits import UNUSED_VOLUME_VARIABLE
+from dynafs.cli.nodes.imported import importer_of
 from dynafs.cli.nodes.installed import InstalledVersion
 from dynafs.cli.nodes.interpreter import own_command, own_environment
 from dynafs.cli.nodes.kept_login import login_warnings, remember_login
@@ -126,6 +127,7 @@ async def _serve(settings: Settings, launch: Launch) -> bool:
         watch=watch,
         origins=origins,
         is_provisioning=managed is not None and _is_provisioning(managed),
+        importer=importer_of(launch.data),
     )
 
 

@@ -13,6 +13,7 @@ from dynafs.cli.nodes.errors import message_with_advice
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, human_size
 from dynafs.cli.terminal import err, out
 from dynafs.config import Settings
+from dynafs.config.imported_store import store_in
 from dynafs.config.path_checks import exists
 from dynafs.config.user_files import user_path
 from dynafs.errors import DynafsError
@@ -106,7 +107,7 @@ def _stopped_node(
     from dynafs.local.storage.directory import IDENTITY_FILE  # noqa: PLC0415
     from dynafs.local.storage.index_home import check_directories  # noqa: PLC0415
 
-    settings = launch_of(context, data, config, assignments, insecure=True).settings()
+    settings = launch_of(context, data and store_in(data), config, assignments, insecure=True).settings()
     path = Path(settings.node.data_dir)
     if exists(path):
         check_directories(settings)
@@ -166,6 +167,7 @@ def export(
     from dynafs.admin.export.run import export_files  # noqa: PLC0415
     from dynafs.admin.export.target import REPORT_FILE  # noqa: PLC0415
 
+    directories = [store_in(one) for one in directories]
     counts = Counter[str]()
     size_bytes = 0
     try:

@@ -39,6 +39,10 @@ class SelfStatus:
         self.is_starting = False
         #: S3 serves nothing, because that key or those buckets may be missing
         self.is_provisioning = False
+        #: the store is incomplete, so S3 serves nothing and the native API changes nothing
+        self.is_importing = False
+        #: how far the import has got; only the node that carries it out knows
+        self.import_progress = ""
         self.first_copies = FirstCopies()
         self.master_key = MasterKeyStatus()
         #: {job: the bytes per second that an operator has ordered for all nodes, 0 for no limit}

@@ -9,7 +9,7 @@ from aiohttp import web
 
 from dynafs.core.access import Action
 from dynafs.core.access.session import SessionKey
-from dynafs.errors import DynafsError, MethodNotAllowed, NotFound
+from dynafs.errors import DynafsError, ImportUnderWay, MethodNotAllowed, NotFound
 from dynafs.http.access.callers import Caller, without_signature
 from dynafs.http.access.conditions import (
     VERSION_ID,
@@ -123,6 +123,9 @@ class Router:
         if place is None or operation is None:
             return await _without_route(access, place, request.method, path)
         route = operation.route
+        # Logging in to the console needs no permission, and lets an operator watch the import.
+        if self._services.status.is_importing and request.method not in ("GET", "HEAD") and route.action != Action.OPEN:
+            raise ImportUnderWay(self._services.status.import_progress)
         rest = path[place.fixed_size :]
         request.kind = OBJECTS if route.path == _OBJECT_PATH else route.path
         if route.is_inquiry:

@@ -48,7 +48,7 @@ class S3FastPath:
             return None
         else:
             head = parse_s3_write(data, self._head_size_bytes_max, BODY_SIZE_BYTES_MAX)
-        if head is None or self._services.status.is_provisioning:
+        if head is None or self._services.status.is_provisioning or self._services.status.is_importing:
             return None
         try:
             parsed = parse_request(head.method, head.path, head.headers, self._hosts)

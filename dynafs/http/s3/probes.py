@@ -9,7 +9,7 @@ import asyncio
 from aiohttp import web
 
 from dynafs.core.access import Action
-from dynafs.errors import DynafsError, Overloaded
+from dynafs.errors import DynafsError, ImportUnderWay, Overloaded
 from dynafs.http.access.callers import Callers
 from dynafs.http.access.proxies import Peer
 from dynafs.http.s3.parsing import S3Request, Scheme
@@ -33,7 +33,7 @@ async def is_probe(services: Services, callers: Callers, request: S3Request, pee
         return False
     if request.scheme is not Scheme.NONE or request.is_virtual_hosted:
         return False
-    if services.status.is_provisioning:
+    if services.status.is_provisioning or services.status.is_importing:
         return True
     try:
         async with asyncio.timeout(LOOKUP_TIMEOUT_S):
@@ -59,13 +59,17 @@ async def probe_response(services: Services, request: S3Request) -> web.StreamRe
 
 
 async def wait_for_start(services: Services) -> None:
-    """Wait until the first access key and the declared buckets exist.
+    """Wait until the first access key and the declared buckets exist, and an import is complete.
 
-    Raises Overloaded if that takes too long. Clients retry after this error, but not after an unknown key or bucket.
+    Raises Overloaded or ImportUnderWay if that takes too long. Clients retry after these errors, but not after an
+    unknown key or bucket.
     """
+    status = services.status
     try:
         async with asyncio.timeout(START_WAIT_S):
-            while services.status.is_provisioning:  # noqa: ASYNC110
+            while status.is_provisioning or status.is_importing:  # noqa: ASYNC110
                 await asyncio.sleep(START_PAUSE_S)
     except TimeoutError:
+        if status.is_importing:
+            raise ImportUnderWay(status.import_progress) from None
         raise Overloaded("the node is starting, and its first access key or buckets do not exist yet") from None

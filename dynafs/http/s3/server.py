@@ -114,7 +114,7 @@ class S3Server:
             request.kind = READINESS_PROBE
             await self._exchange.admit(request, UNKNOWN, is_limited=False)
             return await probe_response(self._services, parsed)
-        if self._services.status.is_provisioning:
+        if self._services.status.is_provisioning or self._services.status.is_importing:
             await wait_for_start(self._services)
         return await self._serve(parsed, route_of(parsed), request)
 

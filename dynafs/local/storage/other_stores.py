@@ -10,6 +10,7 @@ import stat
 from collections.abc import Iterator
 from pathlib import Path
 
+from dynafs.config.imported_store import STATE_FILE, STORE_FOLDER, is_imported
 from dynafs.errors import StoreRefused
 from dynafs.local.storage.directory import IDENTITY_FILE, OWNER_FILE
 
@@ -28,16 +29,22 @@ MARKERS = {
 def check_no_other_store(home: Path) -> None:
     """Raise StoreRefused if a new data or index directory would be inside another store's. Changes nothing."""
     for folder in _enclosing(Path(os.path.realpath(home))):
-        if any(os.path.lexists(folder / name) for name in (IDENTITY_FILE, OWNER_FILE)):
+        if any(os.path.lexists(folder / name) for name in (IDENTITY_FILE, OWNER_FILE, STATE_FILE)):
             return  # a store that exists must keep starting
+        if is_imported(folder / STORE_FOLDER):
+            raise StoreRefused(f"{folder} has a store in {STORE_FOLDER}; use that, or choose a directory outside it")
         for pattern, program in MARKERS.items():
             if found := next(glob.iglob(pattern, root_dir=folder), None):  # noqa: PTH207  Path.glob raises some errors
-                guide = "from-minio.md#copy-an-old-volume" if program == "MinIO" else "operating/mirror.md"
-                raise StoreRefused(
-                    f"{folder} is a data directory of {program} (it has {found}), whose format dynafs cannot read; "
-                    f"choose a directory outside it, and copy the objects with `dynafs mirror` while {program} runs "
-                    f"(see {guide} in the manual)"
-                )
+                raise StoreRefused(f"{folder} is a data directory of {program} (it has {found}); {_advice(program)}")
+
+
+def _advice(program: str) -> str:
+    if program == "MinIO":
+        return "import it with `dynafs minio import`, or start with `dynafs minio server` (see from-minio.md)"
+    return (
+        "dynafs cannot read its format, so choose a directory outside it, and copy the objects with `dynafs mirror` "
+        f"while {program} runs (see operating/mirror.md in the manual)"
+    )
 
 
 def _enclosing(path: Path) -> Iterator[Path]:

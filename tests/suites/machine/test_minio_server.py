@@ -197,7 +197,7 @@ async def test_files_as_containers_get_them(server, tmp_path):
         ("{data}{{1..4}}", {}, "three dots"),
         ("{data}{{1...999}}{{1...999}}", {}, "at most 99"),
         ("", {}, "name a directory"),
-        ("{data}/new {data}/old", {}, "from-minio.md#copy-an-old-volume"),
+        ("{data}/new {data}/old", {}, "MinIO's volume cannot be read"),
         ("{data}/new {data}/models", {}, "models/checkpoints: a node keeps its own files under this name"),
     ],
 )

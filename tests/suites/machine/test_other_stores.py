@@ -42,7 +42,7 @@ async def test_store_that_is_already_there_keeps_starting(box, tmp_path):
 
 def test_directories_of_real_servers_are_recognised(minio_server, garage_server):
     for path in (minio_server.work / "data", garage_server.work / "data", garage_server.work / "metadata"):
-        with pytest.raises(StoreRefused, match="dynafs mirror"):
+        with pytest.raises(StoreRefused, match=r"dynafs (mirror|minio import)"):
             check_no_other_store(path)
 
 

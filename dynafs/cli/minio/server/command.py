@@ -1,13 +1,14 @@
 """`dynafs minio server`. It imports a node's code late; see `main`."""
 
 import os
-import sys
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from dynafs import __version__
+from dynafs.cli.minio.server.serving import serve_translated
+from dynafs.cli.minio.server.volume_commands import import_volume, remove_volume
 from dynafs.cli.options import directory_path, is_given
 from dynafs.cli.output import EXIT_USAGE, fail, print_version
 from dynafs.cli.terminal import err
@@ -29,8 +30,6 @@ CertificatesOption = Annotated[
 ConfigOption = Annotated[Path | None, typer.Option("--config-dir", "-C", parser=directory_path, hidden=True)]
 JsonLogOption = Annotated[bool, typer.Option("--json", help="Write the log as JSON.")]
 IdleOption = Annotated[bool, typer.Option("--quiet", "--anonymous", "--compat", "--no-compat", hidden=True)]
-#: `serve` would take them for its options, which MinIO's command line has replaced.
-_REPLACED = ("DYNAFS_DATA", "DYNAFS_LISTEN")
 
 
 @minio_app.callback()
@@ -66,6 +65,7 @@ def server(
 
     Unlike `dynafs serve`, it serves plain HTTP on all addresses and to pages of any origin. MINIO_ROOT_USER and
     MINIO_ROOT_PASSWORD are the administrator, and changing them revokes the earlier pair. Folders become buckets.
+    The first start on a volume of MinIO imports it, and changes none of its files.
     """
     with loading_modules():
         from dynafs.cli.minio.server.translator import Options, translate  # noqa: PLC0415
@@ -86,7 +86,7 @@ def server(
     except ConfigError as error:
         fail("dynafs cannot start in place of this MinIO:", EXIT_USAGE, error.problems)
     except (DynafsError, OSError) as error:
-        fail(message_with_advice(error), EXIT_USAGE)
+        fail(message_with_advice(error), EXIT_USAGE, getattr(error, "details", ()))
     if idle or before.get("idle"):
         found.ignore(
             "--quiet, --anonymous and --compat", "they have no equivalent; DYNAFS_LOG_LEVEL=warning makes the log quiet"
@@ -96,9 +96,8 @@ def server(
         err.say(f"translated: {line}")
     for line in found.ignored:
         err.say(f"ignored: {line}")
-    for name in [name for name in os.environ if name.startswith("MINIO_") or name in _REPLACED]:
-        del os.environ[name]
-    os.environ.update(found.variables)
-    # A node restarts itself, and checks an upgrade, with these arguments and this environment.
-    sys.argv[1:] = ["serve", *(f"--data={path}" for path in directories)]
-    raise typer.Exit(root.command.main(sys.argv[1:], standalone_mode=False) or 0)
+    raise typer.Exit(serve_translated(context, found.variables, directories))
+
+
+minio_app.command("import")(import_volume)
+minio_app.command("remove")(remove_volume)

@@ -1,13 +1,14 @@
 """MinIO's drives, which become data directories, and the folders in them, which become buckets."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
+from dynafs.cli.minio.server.old_volume import OldVolume
 from dynafs.cli.minio.server.translation import Translation
 from dynafs.cli.nodes.habits import folders_in
 from dynafs.cli.nodes.machine.disks import DiskCalls
@@ -15,6 +16,7 @@ from dynafs.cli.nodes.managed import ManagedDirectory
 from dynafs.cli.nodes.provisioning import BUCKETS_VARIABLE
 from dynafs.cli.nodes.shared_disks import high_marks
 from dynafs.config.defaults import MACHINE_NODES_MAX
+from dynafs.config.imported_store import store_in
 from dynafs.config.loading import read_tables
 from dynafs.config.path_checks import exists
 from dynafs.config.user_files import user_path
@@ -73,40 +75,50 @@ class _Contents(NamedTuple):
     refusal: StoreRefused | None = None
 
 
-def _contents_of(directories: Sequence[Path]) -> dict[Path, _Contents]:
+def _contents_of(directories: Sequence[Path], volume: OldVolume | None) -> dict[Path, _Contents]:
     """Leave out disks that fail or hang: `serve` starts without them, or says why it cannot."""
     found = {}
     calls = DiskCalls()
     for data in directories:
         with suppress(DynafsError, OSError):
-            found[data] = calls.run(data, partial(_look_into, data))
+            found[data] = calls.run(data, partial(_look_into, data, volume))
     return found
 
 
-def _look_into(data: Path) -> _Contents:
+def _look_into(data: Path, volume: OldVolume | None) -> _Contents:
+    if volume is not None:
+        # MinIO's folders must not bring a deleted bucket back.
+        new = {name: True for name, is_empty in folders_in(data).items() if is_empty and name not in volume.folders}
+        return _Contents(new, _marks_for(store_in(data)))
     try:
         check_no_other_store(data)
         check_first_start(data)
     except StoreRefused as refusal:
         return _Contents({}, {}, refusal=refusal)
     managed = ManagedDirectory(data)
+    return _Contents(folders_in(data), _marks_for(data), is_new=not (managed.has_data or exists(managed.path)))
+
+
+def _marks_for(data: Path) -> dict[str, float]:
     storage = read_tables(data / SETTINGS_FILE).get("storage") if exists(data / SETTINGS_FILE) else None
     marks = high_marks(data)
-    if isinstance(storage, dict) and storage.keys() & marks.keys():
-        marks = {}
-    return _Contents(folders_in(data), marks, is_new=not (managed.has_data or exists(managed.path)))
+    return {} if isinstance(storage, dict) and storage.keys() & marks.keys() else marks
 
 
-def translate_drives(found: Translation, directories: Sequence[Path]) -> list[Path]:
-    """Raise the watermarks, and declare a bucket for each folder. Return those folders that have to go, because a node
-    needs their name. Raises StoreRefused for another store's data, and for files that a node would replace."""
-    drives = _contents_of(directories)
-    marks = min((one.marks for one in drives.values()), key=lambda marks: sum(marks.values()), default={})
+def translate_marks(found: Translation, marks: Mapping[str, float]) -> None:
+    """Set the watermarks: all or none, so that they stay in ascending order."""
     variables = {f"DYNAFS_STORAGE_{name.upper()}": str(share) for name, share in marks.items()}
-    # All or none, so that they stay in ascending order.
     if not any(map(found.own, variables)):
         for variable, share in variables.items():
             found.set("the size of the disk", variable, share)
+
+
+def translate_drives(found: Translation, directories: Sequence[Path], volume: OldVolume | None = None) -> list[Path]:
+    """Raise the watermarks, and declare a bucket for each folder. Return those folders that have to go, because a node
+    needs their name. Raises StoreRefused for another store's data, and for files that a node would replace."""
+    drives = _contents_of(directories, volume)
+    marks = min((one.marks for one in drives.values()), key=lambda marks: sum(marks.values()), default={})
+    translate_marks(found, marks)
     sources: dict[str, str] = {}
     in_the_way = []
     for entry in found.take("MINIO_DEFAULT_BUCKETS").replace(",", " ").replace(";", " ").split():

@@ -24,6 +24,7 @@ USUAL_CERTIFICATES = "~/.minio/certs"
 #: machine's ports for peers, for gossip, and for the console.
 BLOCKS = range(20_000, 32_000, 300)
 CONSOLE_IN_BLOCK = 200
+S3_IN_BLOCK = 299
 _S3 = "DYNAFS_S3_LISTEN"
 _HTTP = "DYNAFS_HTTP_LISTEN"
 _PEERS = "DYNAFS_NODE_LISTEN"
@@ -61,6 +62,11 @@ def translate_addresses(found: Translation, address: str, console: str, node_cou
     if not found.own(_PEERS):
         offsets = [number + above for number in range(node_count) for above in (0, GOSSIP_PORT - PEER_PORT)]
         found.variables[_PEERS] = _first_free(LOOPBACK, [PEER_PORT] * is_usual + blocks, offsets)
+
+
+def free_address() -> str:
+    """Return an address on loopback for a node that no client needs to find."""
+    return _first_free(LOOPBACK, [block + S3_IN_BLOCK for block in BLOCKS], [0])
 
 
 def _first_free(host: str, ports: list[int], offsets: Sequence[int]) -> str:

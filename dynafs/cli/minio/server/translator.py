@@ -5,13 +5,16 @@ from pathlib import Path
 from typing import NamedTuple
 
 from dynafs.cli.minio.server.credentials import apply_image_defaults, translate_credentials
-from dynafs.cli.minio.server.drives import directories_of, translate_drives
-from dynafs.cli.minio.server.network import translate_addresses, translate_certificate, translate_names
+from dynafs.cli.minio.server.drives import directories_of, translate_drives, translate_marks
+from dynafs.cli.minio.server.network import free_address, translate_addresses, translate_certificate, translate_names
+from dynafs.cli.minio.server.old_volume import OldVolume
 from dynafs.cli.minio.server.translation import Translation
 from dynafs.cli.minio.server.variables import judge_the_rest, read_variable_file
 from dynafs.cli.minio.server.volumes import follow_volume
 from dynafs.cli.nodes.login import login_command
 from dynafs.cli.nodes.provisioning import ID_VARIABLE
+from dynafs.cli.nodes.shared_disks import high_marks
+from dynafs.errors import StoreRefused
 
 
 class Options(NamedTuple):
@@ -34,14 +37,41 @@ def translate(options: Options, environment: Mapping[str, str]) -> tuple[Transla
     translate_addresses(found, options.address, options.console_address, len(directories))
     translate_certificate(found, options.certificates)
     translate_names(found)
-    in_the_way = translate_drives(found, directories)
+    volume = OldVolume.in_place(directories)
+    in_the_way = translate_drives(found, directories, volume)
     if options.is_json:
         found.set("--json", "DYNAFS_LOG_FORMAT", "json")
     judge_the_rest(found)
     found.problems.raise_if_any()
     for folder in in_the_way:
         folder.rmdir()
+    if volume is not None and volume.is_new:
+        volume.begin(found)
+        found.translated.append(f"MinIO's volume -> an import into {' '.join(map(str, volume.stores))}")
     if not (found.own(ID_VARIABLE) or environment.get(f"{ID_VARIABLE}_FILE")):
         command = login_command(directories[0])
         found.translated.append(f"no MINIO_ROOT_USER -> a generated key instead of minioadmin; `{command}` prints it")
-    return found, directories
+    return found, directories if volume is None else list(volume.stores)
+
+
+def translate_import(
+    drives: Sequence[str], stores: Sequence[Path], environment: Mapping[str, str]
+) -> tuple[Translation, OldVolume]:
+    """Return the variables of nodes that only import, and their volume. It writes nothing. Raises like `translate`.
+
+    stores: the data directories, or none for a store in the drives.
+    """
+    found = Translation(environment)
+    apply_image_defaults(found)
+    read_variable_file(found)
+    translate_credentials(found)
+    found.left.clear()
+    directories = directories_of(found, drives)
+    found.problems.raise_if_any()
+    volume = OldVolume.elsewhere(directories, stores) if stores else OldVolume.in_place(directories)
+    if volume is None:
+        raise StoreRefused(f"{' '.join(drives)} is no volume of MinIO, or has an ordinary store of dynafs")
+    translate_addresses(found, free_address(), "", len(volume.stores))
+    translate_marks(found, high_marks(volume.stores[0]))
+    found.problems.raise_if_any()
+    return found, volume

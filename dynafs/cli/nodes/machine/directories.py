@@ -61,11 +61,13 @@ class Stock(NamedTuple):
 class Directories:
     """All --data of a machine. Methods raise DynafsError and OSError, but not for the failure of a single disk."""
 
-    def __init__(self, launch: Launch, paths: Sequence[Path], nodes_per_disk: int) -> None:
+    def __init__(
+        self, launch: Launch, paths: Sequence[Path], nodes_per_disk: int, calls: DiskCalls | None = None
+    ) -> None:
         """Recognise the machine, or plan a new one. Nothing is written before `establish`."""
         self._launch = launch
         self._nodes_per_disk = nodes_per_disk
-        self._calls = DiskCalls()
+        self._calls = calls or DiskCalls()
         self._paths = [path.absolute() for path in paths]
         self._given = launch.given()
         #: whether the machine takes the place, and the node names, of a lost one

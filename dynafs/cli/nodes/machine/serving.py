@@ -10,6 +10,7 @@ from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.login import greeting, login_command
 from dynafs.cli.nodes.machine.copies import survival_of
 from dynafs.cli.nodes.machine.directories import Directories
+from dynafs.cli.nodes.machine.disks import DiskCalls
 from dynafs.cli.nodes.machine.supervisor import Supervisor
 from dynafs.cli.nodes.memory import warn_of_memory_limit
 from dynafs.cli.nodes.own_ports import taken_ports
@@ -21,11 +22,11 @@ from dynafs.local.observe.events import configure_logs, get_logger
 from dynafs.local.observe.lossy_stream import ignore_stderr_failures
 
 
-def run_machine(launch: Launch, paths: Sequence[Path], nodes_per_disk: int) -> None:
+def run_machine(launch: Launch, paths: Sequence[Path], nodes_per_disk: int, calls: DiskCalls | None = None) -> None:
     """Run the nodes until the machine is stopped. Exit with an error if its options or settings are wrong."""
     os.umask(0o077)
     try:
-        directories = Directories(launch, paths, nodes_per_disk)
+        directories = Directories(launch, paths, nodes_per_disk, calls)
         directories.check_unused()
         # Another cluster's nodes would share the ports without any error.
         if taken := taken_ports(directories.settings, with_shared=True):

@@ -1,0 +1,155 @@
+"""Copies the versions of objects into the store, and leaves out those that an earlier attempt has copied."""
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable
+from functools import partial
+from typing import TypeVar
+
+from msgspec.structs import replace
+
+from dynafs.cli.minio.importing.progress import Progress
+from dynafs.cli.minio.importing.report import ImportRefused, Report
+from dynafs.cli.minio.importing.room import ELSEWHERE
+from dynafs.cli.minio.importing.survey import PlannedObject
+from dynafs.cli.minio.importing.versions import MARKER, PlannedVersion, subject_of
+from dynafs.core.files import FileName, Version
+from dynafs.core.files.history.ids import NULL_ID
+from dynafs.core.files.history.origins import Origin
+from dynafs.core.files.version import ETAG_DIGEST
+from dynafs.errors import DynafsError, NotFound, OutcomeUnknown, PreconditionFailed, StoreFull, WriteQuorumLost
+from dynafs.local.observe.events import get_logger
+from dynafs.minio_volume import Care, StoredVersion, Unreadable
+from dynafs.minio_volume.contents import contents_of, read_with
+from dynafs.services import Services
+
+log = get_logger()
+T = TypeVar("T")
+
+#: Contents up to this size are read in one go.
+WHOLE_SIZE_BYTES_MAX = 1 << 20
+#: Larger ones that are copied at a time. Each holds a block of every shard, and the chunks of its upload.
+STREAMS_MAX = 3
+RETRY_S = 1.0
+PAGE_VERSIONS = 1000
+
+
+async def patiently(step: Callable[[], Awaitable[T]]) -> T:
+    """Repeat a step while a node is down or busy. Raises ImportRefused for a full disk, and the step's other errors."""
+    while True:
+        try:
+            return await step()
+        except DynafsError as error:
+            codes = error.failures.values() if isinstance(error, WriteQuorumLost) else [error.code]
+            if StoreFull.code in codes:
+                raise ImportRefused("the disk is full; the next start resumes the import", [ELSEWHERE]) from None
+            if not (error.retryable or isinstance(error, OutcomeUnknown | PreconditionFailed)):
+                raise
+            log.info("import.delayed", reason=error.message)
+        await asyncio.sleep(RETRY_S)
+
+
+class ObjectCopier:
+    """Copies objects, several at a time."""
+
+    def __init__(self, services: Services, report: Report, progress: Progress, *, is_resumed: bool) -> None:
+        self._services = services
+        self._report = report
+        self._progress = progress
+        self._is_resumed = is_resumed
+        self._streams = asyncio.Semaphore(STREAMS_MAX)
+
+    async def copy(self, planned: PlannedObject) -> None:
+        """Copy an object's versions, and report those that cannot be read. Raises ImportRefused."""
+        may_exist = self._is_resumed
+
+        async def attempt() -> list[tuple[StoredVersion, str]]:
+            nonlocal may_exist
+            # A write that has failed may have taken effect all the same.
+            must_look, may_exist = may_exist, True
+            return await self._copy(planned, await self._present(planned.name) if must_look else [])
+
+        for source, reason in await patiently(attempt):
+            self._report.refuse(subject_of(planned.name, source), reason)
+
+    async def _present(self, name: FileName) -> list[Version]:
+        """Return the versions that the store has, newest first."""
+        services = self._services
+        if not (await services.buckets.versioning(name.bucket)).is_versioned:
+            try:
+                return [await services.gateway.newest(name)]
+            except NotFound:
+                return []
+        page = await services.history.versions_of(name, "", PAGE_VERSIONS)
+        versions = [one.version for one in page.versions]
+        while page.after is not None:
+            page = await services.history.versions_of(name, page.after.version_id, PAGE_VERSIONS)
+            versions += [one.version for one in page.versions]
+        if versions:
+            await services.aliases.store(name, versions[0])
+        return versions
+
+    async def _copy(self, planned: PlannedObject, present: list[Version]) -> list[tuple[StoredVersion, str]]:
+        """Add the versions that are missing; return those that have failed, each with the reason."""
+        name, versions = planned
+        ids = {one.s3_id or NULL_ID for one in present}
+        newest = present[0].number if present else 0
+        failed = []
+        for version in (one for one in versions if not one.obstacle):
+            self._progress.add(0, 1)
+            if version.source.id in ids:
+                self._progress.add(version.source.size_bytes)
+            elif version.origin.number <= newest:
+                failed.append((version.source, await asyncio.to_thread(_why_left_out, version.source)))
+            elif reason := await self._add(name, version):
+                failed.append((version.source, reason))
+                if not self._report.is_skipping:
+                    return failed  # after a later version, this one could never be added
+            else:
+                newest = version.origin.number
+        if 0 < newest < versions[-1].origin.number:
+            # Otherwise clients would take an older version for the current one.
+            await self._services.imports.add(name, Origin(versions[-1].origin.number, ""), MARKER, b"")
+        return failed
+
+    async def _add(self, name: FileName, version: PlannedVersion) -> str:
+        """Add a version; return why that is impossible, or an empty string."""
+        reason = ""
+        for care in Care:
+            try:
+                await self._add_with(name, version, care)
+            except Unreadable as error:
+                reason = str(error)
+            else:
+                return ""
+        return reason
+
+    async def _add_with(self, name: FileName, version: PlannedVersion, care: Care) -> None:
+        """Raises Unreadable after the last piece of wrong contents, which keeps their upload from its commit."""
+        source, origin, draft, _ = version
+        if care is Care.HASHES:
+            draft = replace(draft, metadata={**draft.metadata, ETAG_DIGEST: "none"})
+        add = partial(self._services.imports.add, name, origin, draft)
+        if source.size_bytes > WHOLE_SIZE_BYTES_MAX:
+            async with self._streams:
+                await add(self._pieces(source, care))
+        else:
+            await add(b"" if source.is_marker else await asyncio.to_thread(b"".join, contents_of(source, care)))
+            self._progress.add(source.size_bytes)
+        if care is Care.HASHES:
+            self._report.note(subject_of(name, source), "its ETag is no MD5, so MinIO's hashes have verified it")
+
+    async def _pieces(self, source: StoredVersion, care: Care) -> AsyncIterator[bytes]:
+        pieces = contents_of(source, care)
+        while (piece := await asyncio.to_thread(next, pieces, None)) is not None:
+            self._progress.add(len(piece) if care is Care.NONE else 0)
+            yield piece
+
+
+def _why_left_out(source: StoredVersion) -> str:
+    """Return the reason for which an earlier attempt has skipped a version."""
+    try:
+        if not source.is_marker:
+            read_with(source, lambda pieces: sum(map(len, pieces)))
+    except Unreadable as error:
+        return str(error)
+    return "it could not be read when later versions were imported"

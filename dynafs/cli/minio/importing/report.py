@@ -1,0 +1,68 @@
+"""What an import does not carry, and what differs afterwards. It can have a line for each object, so none is kept."""
+
+import os
+from collections.abc import Callable, Sequence
+
+from dynafs.errors import StoreRefused
+from dynafs.errors.counts import counted
+
+REPORT_FILE = "minio-import.txt"
+SKIP_VARIABLE = "DYNAFS_MINIO_SKIP_REFUSED"
+#: How many refusals a message names.
+NAMED_MAX = 10
+_GUIDE = "from-minio.md#what-is-refused in the manual"
+
+
+class ImportRefused(StoreRefused):
+    """The import cannot go on. MinIO's files are unchanged."""
+
+    def __init__(self, message: str, details: Sequence[str] = ()) -> None:
+        super().__init__(message)
+        self.details = list(details)
+
+
+def printable(text: str) -> str:
+    """Return a text that stays on its line, whatever the names in it contain."""
+    return text if text.isprintable() else repr(text)[1:-1]
+
+
+class Report:
+    """Takes the findings of an import, and passes each on as a line."""
+
+    def __init__(self, write: Callable[[str], object] = lambda _: None) -> None:
+        self._write = write
+        self.refusals: list[str] = []
+        self.refused_count = 0
+        #: whether the operator has agreed to go without what is refused
+        self.is_skipping = os.environ.get(SKIP_VARIABLE, "").lower() in ("true", "on", "yes", "1")
+
+    def say(self, text: str) -> None:
+        """Add a line."""
+        self._write(printable(text))
+
+    def note(self, subject: str, text: str) -> None:
+        """Add something that the operator should know, but that does not stop the import."""
+        self.say(f"note: {subject}: {text}")
+
+    def refuse(self, subject: str, reason: str) -> None:
+        """Add something that cannot be imported."""
+        self.say(f"not imported: {subject}: {reason}")
+        self.refused_count += 1
+        if len(self.refusals) < NAMED_MAX:
+            self.refusals.append(printable(f"{subject}: {reason}"))
+
+    def check(self, listing: str) -> None:
+        """Raise ImportRefused if something was refused, unless the operator has agreed to go without it.
+
+        listing: how to see all refusals.
+        """
+        if not self.refused_count or self.is_skipping:
+            return
+        more = self.refused_count - len(self.refusals)
+        details = [
+            *self.refusals,
+            *([f"and {more} more; {listing} lists all"] if more else []),
+            f"MinIO's files are unchanged. Repair that with MinIO, or copy from a running MinIO ({_GUIDE}).",
+            f"To import the rest, start again with {SKIP_VARIABLE}=true.",
+        ]
+        raise ImportRefused(f"{counted(self.refused_count, 'item')} of MinIO's volume cannot be imported:", details)

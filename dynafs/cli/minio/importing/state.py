@@ -1,0 +1,92 @@
+"""How far an import has got. Each data directory has a copy, and the one with the highest revision counts."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Literal
+
+import msgspec
+
+from dynafs.config.imported_store import STATE_FILE
+from dynafs.config.obstacles import reason_of
+from dynafs.errors import StoreRefused
+from dynafs.local.storage.directory import make_durably, write_durably
+from dynafs.minio_volume.volume import traces_of_use
+
+
+class ImportState(msgspec.Struct, frozen=True, kw_only=True):
+    """The state of an import.
+
+    phase: "checking" while a start finds out whether MinIO has changed the volume since the import.
+    drives: MinIO's drives.
+    is_in_place: whether the store is in those drives.
+    folders: those that the drives had at the import. They make no buckets.
+    fingerprint: of the imported objects, settings and users; empty until the first of them is written.
+    traces: the `traces_of_use` of the drives when they last had that fingerprint, or the ignored one.
+    ignored: the fingerprint of later changes that the operator has chosen to go without.
+    skipped_count: the objects, settings and users that were not imported.
+    refusal: why the last start has stopped, as a message and its details.
+    removing: the folders of each drive whose removal has begun.
+    """
+
+    revision: int = 0
+    phase: Literal["importing", "checking", "complete"] = "complete"
+    drives: list[str] = []
+    is_in_place: bool = False
+    folders: list[str] = []
+    fingerprint: str = ""
+    traces: list[str] = []
+    ignored: str = ""
+    skipped_count: int = 0
+    refusal: list[str] = []
+    removing: list[str] = []
+
+    @property
+    def paths(self) -> list[Path]:
+        """The drives."""
+        return [Path(one) for one in self.drives]
+
+
+def traces_in(drives: Sequence[Path]) -> list[str]:
+    """Return the `traces_of_use` of those drives that still have MinIO's files."""
+    return [trace for trace in map(traces_of_use, drives) if trace]
+
+
+def read_state(stores: Sequence[Path]) -> ImportState | None:
+    """Return the state in some data directories, None if they have none. Raises StoreRefused if no copy is readable."""
+    states = []
+    problem = ""
+    for path in (store / STATE_FILE for store in stores):
+        try:
+            states.append(msgspec.json.decode(path.read_bytes(), type=ImportState))
+        except (FileNotFoundError, NotADirectoryError):
+            continue
+        except OSError as error:
+            problem = f"{path} cannot be read: {reason_of(error)}"
+        except (msgspec.DecodeError, UnicodeError) as error:
+            problem = f"{path} is damaged: {error}; restore it, or if the import was complete, write {{}} into it"
+    if problem and not states:
+        raise StoreRefused(problem)
+    return max(states, key=lambda state: state.revision, default=None)
+
+
+def write_state(stores: Sequence[Path], state: ImportState, **changes: object) -> ImportState:
+    """Store a changed state, and return it. Raises OSError unless the first directory has it.
+
+    The others may be missing or failing; a machine runs without such disks.
+    """
+    state = msgspec.structs.replace(state, revision=state.revision + 1, **changes)
+    text = msgspec.json.format(msgspec.json.encode(state)) + b"\n"
+    write_durably(stores[0] / STATE_FILE, text)
+    for store in stores[1:]:
+        with suppress(OSError):
+            write_durably(store / STATE_FILE, text)
+    return state
+
+
+def begin_state(stores: Sequence[Path], state: ImportState) -> None:
+    """Create the data directories of a new import. Raises OSError."""
+    for store in stores:
+        make_durably(store)
+        make_durably((store / STATE_FILE).parent)
+    write_state(stores, state)

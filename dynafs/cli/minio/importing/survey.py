@@ -1,0 +1,140 @@
+"""One walk of a volume: what it becomes, what must be refused, how large it is, and its fingerprint."""
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+from blake3 import blake3
+
+from dynafs.api.sizes import human_size
+from dynafs.cli.minio.importing.buckets import UNKNOWN_BUCKET, BucketPlan, plan_bucket
+from dynafs.cli.minio.importing.report import ImportRefused, Report
+from dynafs.cli.minio.importing.users import NO_USERS, keys_of, read_users
+from dynafs.cli.minio.importing.versions import PlannedVersion, plan_versions, subject_of
+from dynafs.core.files import FileName
+from dynafs.errors import NameInvalid
+from dynafs.errors.counts import counted
+from dynafs.minio_volume import Entry, Unreadable, Volume
+from dynafs.minio_volume.settings import BucketSettings, access_settings, bucket_settings
+
+_FINGERPRINT_SIZE_BYTES = 8
+#: That of a volume without objects, settings and users.
+EMPTY_FINGERPRINT = blake3().hexdigest(_FINGERPRINT_SIZE_BYTES)
+_ALWAYS_NOTED = {
+    "going back": "MinIO still runs on this volume, but does not see what dynafs has written or deleted",
+    "keys that begin with a slash": "MinIO has stored /a as a. dynafs keeps the slash, so remove it in the client",
+    "other differences": "see reference/minio.md in the manual",
+}
+
+
+class PlannedObject(NamedTuple):
+    """An object with its versions, oldest first."""
+
+    name: FileName
+    versions: list[PlannedVersion]
+
+
+class Survey:
+    """Reads a volume's settings and users at once, and its objects during `objects`. The totals grow meanwhile."""
+
+    def __init__(self, drives: Sequence[Path], root_user: str, report: Report) -> None:
+        """Raise ImportRefused if the drives are no volume.
+
+        root_user: the id in MINIO_ROOT_USER, or empty if that is not set.
+        """
+        try:
+            self._volume = Volume(drives)
+            names = self._volume.buckets()
+        except Unreadable as error:
+            raise ImportRefused(f"MinIO's volume cannot be read: {error}") from None
+        self._report = report
+        self._digest = blake3()
+        self.version_count = self.size_bytes = self.stray_count = 0
+        self._check_server()
+        try:
+            users = read_users(self._volume)
+        except Unreadable as error:
+            report.refuse("all users", str(error))
+            users = NO_USERS
+        if users != NO_USERS:
+            self._add_to_fingerprint(users)
+        self.keys = keys_of(users, root_user, report)
+        self.buckets = {name: self._plan_bucket(name) for name in names}
+
+    @property
+    def fingerprint(self) -> str:
+        """A digest of what clients see in the volume. A start of MinIO, or the loss of a drive, does not change it."""
+        return self._digest.hexdigest(_FINGERPRINT_SIZE_BYTES)
+
+    @property
+    def summary(self) -> str:
+        """What can be imported, in words."""
+        versions = f"{counted(self.version_count, 'version')} of {human_size(self.size_bytes)}"
+        return f"{counted(len(self.buckets), 'bucket')}, {versions}, {counted(len(self.keys), 'access key')}"
+
+    def objects(self) -> Iterator[PlannedObject | None]:
+        """Yield each object, and None for whatever else the walk meets, so that a caller can always pause."""
+        for bucket, plan in self.buckets.items():
+            for entry in self._volume.entries(bucket):
+                yield self._plan_object(entry, plan)
+
+    def _check_server(self) -> None:
+        volume = self._volume
+        report = self._report
+        for subject, text in _ALWAYS_NOTED.items():
+            report.note(subject, text)
+        for reason in volume.layout.unusable:
+            report.note("a drive is left out", reason)
+        for gap in volume.gaps():
+            report.refuse("the objects on missing drives", f"{gap}; name all drives of the server")
+        if volume.has_uploads():
+            report.note("incomplete multipart uploads", "they are not carried; clients must begin them again")
+        try:
+            for setting in access_settings(volume):
+                report.refuse(f"MinIO's setting {setting}", "dynafs uses its own keys, and `dynafs oidc set`")
+        except Unreadable as error:
+            report.refuse("MinIO's configuration", str(error))
+
+    def _plan_bucket(self, name: str) -> BucketPlan:
+        try:
+            settings = bucket_settings(self._volume, name)
+        except Unreadable as error:
+            self._report.refuse(f"the settings of bucket {name}", str(error))
+            return UNKNOWN_BUCKET
+        # A bucket without settings counts only with its objects: MinIO takes any folder for one.
+        if documents := [one for field in BucketSettings.__struct_fields__[1:] if (one := getattr(settings, field))]:
+            self._add_to_fingerprint(name, documents)
+        return plan_bucket(name, settings, self._report)
+
+    def _plan_object(self, entry: Entry, bucket: BucketPlan) -> PlannedObject | None:
+        report = self._report
+        if entry.is_stray:
+            report.note(entry.path, "this file is no object of MinIO, and is not carried")
+            self.stray_count += 1
+            return None
+        self._add_to_fingerprint(
+            entry.path.encode(errors="surrogateescape"),
+            [(one.id, one.modified_ns, one.size_bytes, one.headers) for one in entry.versions],
+        )
+        try:
+            name = FileName.parse(*entry.path.partition("/")[::2])
+        except NameInvalid as error:
+            report.refuse(entry.path, entry.obstacle or error.message)
+            return None
+        if entry.obstacle:
+            report.refuse(entry.path, entry.obstacle)
+            return None
+        versions = list(plan_versions(name, entry.versions, bucket))
+        for one in versions:
+            if one.obstacle:
+                report.refuse(subject_of(name, one.source), one.obstacle)
+                continue
+            if not one.source.has_digest:
+                report.note(str(name), "it has no checksum, so it is copied without verification")
+            self.version_count += 1
+            self.size_bytes += one.source.size_bytes
+        return PlannedObject(name, versions)
+
+    def _add_to_fingerprint(self, *values: object) -> None:
+        self._digest.update(msgspec.json.encode(values, order="deterministic"))

@@ -1,0 +1,122 @@
+"""Reads MinIO's users from its volume, in the form of an export, which `KeyImport` translates."""
+
+import base64
+from datetime import datetime
+from typing import Annotated, TypeVar
+
+import msgspec
+
+from dynafs.api.spec import KeySpec
+from dynafs.cli.minio.archive import Archive, Attachment, Group, MinioPolicy, MinioStatement, ServiceAccount, User
+from dynafs.cli.minio.importing.report import Report
+from dynafs.cli.minio.keys import KeyImport
+from dynafs.core.access.key import FIRST_KEY_ID, FIRST_KEY_NAME
+from dynafs.minio_volume import Unreadable, Volume
+from dynafs.minio_volume.settings import documents
+
+T = TypeVar("T")
+DEFAULT_ROOT = "minioadmin"
+NO_USERS = Archive({}, {}, {}, {}, {}, {}, {})
+#: The S3 actions of the policies that MinIO has without storing them.
+_BUILT_IN = {
+    "consoleAdmin": ["s3:*"],
+    "readwrite": ["s3:*"],
+    "readonly": ["s3:GetBucketLocation", "s3:GetObject"],
+    "writeonly": ["s3:PutObject"],
+    "diagnostics": [],
+}
+
+
+class _Credentials(msgspec.Struct, rename="camel"):
+    secret_key: str
+    status: str = "on"
+    parent_user: str = ""
+    name: str = ""
+    session_token: str = ""
+    expiration: Annotated[datetime, msgspec.Meta(tz=True)] | None = None
+
+
+class _Identity(msgspec.Struct):
+    credentials: _Credentials
+
+
+class _Claims(msgspec.Struct):
+    kind: str = msgspec.field(name="sa-policy")
+    policy: bytes = msgspec.field(name="sessionPolicy", default=b"")
+
+
+class _StoredPolicy(msgspec.Struct, rename="pascal"):
+    """Old releases store the document itself."""
+
+    policy: MinioPolicy | None = None
+    statement: list[MinioStatement] | None = None
+
+
+def read_users(volume: Volume) -> Archive:
+    """Return all users, groups and policies. Raises Unreadable for any one of them, since it might have a Deny."""
+    users = _by_name(volume, "users", "/identity.json", _Identity)
+    accounts = _by_name(volume, "service-accounts", "/identity.json", _Identity)
+    policies = {
+        name: MinioPolicy([MinioStatement("Allow", action=actions, resource="arn:aws:s3:::*")] if actions else [])
+        for name, actions in _BUILT_IN.items()
+    }
+    for name, stored in _by_name(volume, "policies", "/policy.json", _StoredPolicy).items():
+        if stored.policy is None and stored.statement is None:
+            raise Unreadable(f"the policy {name} has no statements")
+        policies[name] = stored.policy or MinioPolicy(stored.statement)
+    archive = Archive(
+        {name: User(one.credentials.status, one.credentials.secret_key) for name, one in users.items()},
+        {name: _account(name, one.credentials) for name, one in accounts.items()},
+        _by_name(volume, "groups", "/members.json", Group),
+        policies,
+        _by_name(volume, "policydb/users", ".json", Attachment),
+        _by_name(volume, "policydb/groups", ".json", Attachment),
+        _by_name(volume, "policydb/sts-users", ".json", Attachment),
+    )
+    return archive if users or accounts or policies.keys() - _BUILT_IN.keys() else NO_USERS
+
+
+def keys_of(archive: Archive, root_user: str, report: Report) -> dict[str, KeySpec]:
+    """Return the access keys that the users become.
+
+    root_user: the id in MINIO_ROOT_USER, or empty if that is not set.
+    """
+    wanted = KeyImport(archive, {root_user or FIRST_KEY_ID: FIRST_KEY_NAME}, root_user or DEFAULT_ROOT)
+    for key_id, reason in wanted.skipped.items():
+        holder = archive.accounts.get(key_id)
+        if holder and holder.parent not in (*archive.users, root_user or DEFAULT_ROOT):
+            report.refuse(f"key {key_id}", f"its parent {holder.parent} is neither a user nor MINIO_ROOT_USER")
+        elif key_id == (root_user or FIRST_KEY_ID):
+            report.refuse(f"key {key_id}", "the administrator has this id; set MINIO_ROOT_USER to another")
+        else:
+            report.refuse(f"key {key_id}", reason)
+    for subject, notes in sorted(wanted.notes.items()):
+        for note in sorted(notes):
+            report.note(subject, note)
+    if not root_user:
+        advice = "set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD to the pair that clients use"
+        report.note(f"key {DEFAULT_ROOT}", f"dynafs has no default login; {advice}")
+    return wanted.keys
+
+
+def _by_name(volume: Volume, folder: str, ending: str, kind: type[T]) -> dict[str, T]:
+    found = documents(volume, f"iam/{folder}", kind, ending)
+    return {path.removesuffix(ending): document for path, document in found}
+
+
+def _account(name: str, credentials: _Credentials) -> ServiceAccount:
+    """A service account's own policy is inside its token."""
+    try:
+        payload = base64.urlsafe_b64decode(credentials.session_token.split(".")[1] + "==")
+        claims = msgspec.json.decode(payload, type=_Claims)
+        policy = None if claims.kind == "inherited-policy" else msgspec.json.decode(claims.policy, type=MinioPolicy)
+    except (IndexError, ValueError, RecursionError) as error:
+        raise Unreadable(f"the policy of the service account {name} cannot be read: {error}") from None
+    return ServiceAccount(
+        credentials.status,
+        credentials.secret_key,
+        parent=credentials.parent_user,
+        name=credentials.name,
+        session_policy=policy,
+        expiration=credentials.expiration,
+    )

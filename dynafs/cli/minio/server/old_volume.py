@@ -1,0 +1,124 @@
+"""Recognizes MinIO's volume among the drives, and begins its import."""
+
+import os
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from dynafs.cli.minio.importing.report import ImportRefused, Report
+from dynafs.cli.minio.importing.room import Room
+from dynafs.cli.minio.importing.state import ImportState, begin_state, read_state
+from dynafs.cli.minio.importing.survey import Survey
+from dynafs.cli.minio.server.translation import Translation
+from dynafs.cli.nodes.imported import GivenDirectories
+from dynafs.cli.nodes.machine.copies import DEFAULT_MAX
+from dynafs.cli.nodes.machine.disks import DiskCalls, devices_of
+from dynafs.cli.nodes.provisioning import ID_VARIABLE
+from dynafs.cli.nodes.shared_disks import high_marks
+from dynafs.config.imported_store import STORE_FOLDER
+from dynafs.core.ring.survival import domains_of
+from dynafs.errors import DynafsError
+from dynafs.local.storage.first_start import check_first_start, was_used
+from dynafs.local.storage.other_stores import check_no_other_store
+from dynafs.minio_volume.model import SYSTEM
+from dynafs.minio_volume.volume import bucket_folders
+
+#: No health check is answered before the node listens, so the node walks the rest of a larger volume.
+FIRST_LOOK_S = 2.0
+
+
+class OldVolume:
+    """MinIO's drives, and the data directories of the store that they become.
+
+    folders: those that MinIO has left in the drives.
+    """
+
+    def __init__(self, drives: Sequence[Path], stores: Sequence[Path], state: ImportState | None) -> None:
+        """Take the state of the import, or None if that has yet to begin."""
+        self.drives = drives
+        self.stores = stores
+        self.is_new = state is None
+        self.folders = _folders_in(drives) if state is None else state.folders
+
+    @classmethod
+    def in_place(cls, drives: Sequence[Path]) -> "OldVolume | None":
+        """Return the volume in some drives, None if they are new or hold an ordinary store. Raises StoreRefused."""
+        found = GivenDirectories(drives)
+        if found.stores != list(drives):
+            return cls(drives, found.stores, read_state(found.imported))
+        calls = DiskCalls()
+        kinds = set()
+        for drive in drives:
+            with suppress(DynafsError, OSError):
+                kinds.add(calls.run(drive, partial(_kind_of, drive)))
+        is_minios = "minio" in kinds and "dynafs" not in kinds
+        return cls(drives, [drive / STORE_FOLDER for drive in drives], None) if is_minios else None
+
+    @classmethod
+    def elsewhere(cls, drives: Sequence[Path], stores: Sequence[Path]) -> "OldVolume":
+        """Return the volume in some drives, for a store in other directories. Raises StoreRefused, OSError."""
+        state = read_state(stores)
+        if state is not None and {drive.absolute() for drive in drives}.isdisjoint(state.paths):
+            raise ImportRefused(f"{stores[0]} has the import of {' '.join(state.drives)}; choose an empty directory")
+        for store in stores if state is None else ():
+            check_no_other_store(store)
+            check_first_start(store)
+            if was_used(store):
+                raise ImportRefused(f"{store} already has a store; choose an empty directory")
+        return cls(drives, stores, state)
+
+    def room(self, found: Translation) -> Room:
+        """Return the room that the store will have. Raises OSError."""
+        existing = [next(one for one in (path, *path.absolute().parents) if one.exists()) for path in self.stores]
+        disks = domains_of({str(store): devices_of(one) for store, one in zip(self.stores, existing, strict=True)})
+        copies = min(len(set(disks.values())), DEFAULT_MAX)
+        hard_mark = high_marks(self.stores[0])["hard_mark"]
+        with suppress(ValueError):  # `serve` says what is wrong
+            copies = int(found.own("DYNAFS_COPIES") or copies)
+            hard_mark = float(found.own("DYNAFS_STORAGE_HARD_MARK") or hard_mark)
+        return Room(self.stores, max(copies, 1), hard_mark)
+
+    def begin(self, found: Translation) -> None:
+        """Create the store, unless a first look finds a reason to refuse. Raises ImportRefused, OSError."""
+        report = Report()
+        survey = Survey(self.drives, found.own(ID_VARIABLE), report)
+        deadline_s = time.monotonic() + FIRST_LOOK_S
+        is_whole = all(time.monotonic() < deadline_s for _ in survey.objects())
+        report.check("`dynafs minio import DRIVE --dry-run`")
+        if is_whole:
+            self.room(found).check(survey)
+        is_in_place = list(self.stores) == [drive / STORE_FOLDER for drive in self.drives]
+        drives = [str(drive.absolute()) for drive in self.drives]
+        state = ImportState(phase="importing", drives=drives, is_in_place=is_in_place, folders=self.folders)
+        begin_state(self.stores, state)
+
+
+def located(data: Path, state: ImportState) -> tuple[list[Path], ImportState]:
+    """Return the data directories of the store that has one in `data`, and its state with the drives as seen from here.
+
+    Raises ImportRefused if several drives have other paths here, as on the host of a container.
+    """
+    if not state.is_in_place:
+        return [data], state
+    if len(state.drives) == 1:
+        return [data], replace(state, drives=[str(data.absolute().parent)])
+    others = [drive / STORE_FOLDER for drive in state.paths if drive != data.absolute().parent]
+    if len(others) == len(state.drives):
+        raise ImportRefused(f"the store knows its drives as {' '.join(state.drives)}; run this where they are so")
+    return [data, *others], state
+
+
+def _kind_of(drive: Path) -> str:
+    return "dynafs" if was_used(drive) else "minio" if os.path.lexists(drive / SYSTEM) else ""
+
+
+def _folders_in(drives: Sequence[Path]) -> list[str]:
+    folders = set[str]()
+    for drive in drives:
+        with suppress(OSError):  # the survey reports it
+            folders |= bucket_folders(drive)
+    return sorted(folders)

@@ -1,0 +1,123 @@
+"""Starts a store that comes from MinIO's volume. Any start resumes an incomplete import, so none serves half of one."""
+
+import asyncio
+import json
+import os
+import signal
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from pathlib import Path
+
+from dynafs.cli.minio.importing.job import POLL_S, ImportJob, wait_for_import
+from dynafs.cli.minio.importing.state import ImportState, read_state, traces_in, write_state
+from dynafs.cli.nodes.errors import message_with_advice
+from dynafs.cli.nodes.machine.disks import DiskCalls
+from dynafs.cli.nodes.provisioning import Provisions
+from dynafs.cli.output import EXIT_USAGE, fail
+from dynafs.config.imported_store import STORE_FOLDER, is_imported, store_in
+from dynafs.config.problems import Problems
+from dynafs.errors import DynafsError
+from dynafs.local.observe.service_manager import is_supervised
+from dynafs.local.storage.directory import is_in_use
+from dynafs.local.storage.first_start import was_used
+from dynafs.services import Services
+
+#: Internal: the data directories with the state of an incomplete import. The node of the first carries it out.
+STORES_VARIABLE = "_DYNAFS_IMPORT_STORES"
+#: Internal: `dynafs minio import` wants the nodes to stop when the import is complete.
+ONLY_VARIABLE = "_DYNAFS_IMPORT_ONLY"
+
+
+class GivenDirectories:
+    """The data directories that some --data stand for.
+
+    imported: those of `stores` that have the state of an import.
+    calls: knows the disks that hang, so that the machine does not wait for them again.
+    """
+
+    def __init__(self, given: Sequence[Path]) -> None:
+        self.calls = DiskCalls()
+        self._is_single = len(given) == 1
+        self.stores = list(given)
+        if any(self._ask(path, _holds_store) for path in given):
+            # A drive that was replaced, or is not mounted, is still known by the folder in it.
+            self.stores = [path if self._ask(path, was_used) else path / STORE_FOLDER for path in given]
+        self.imported = [store for path, store in zip(given, self.stores, strict=True) if self._ask(path, _is_import)]
+
+    def _ask(self, path: Path, question: Callable[[Path], bool]) -> bool:
+        with suppress(DynafsError, OSError):
+            return question(path) if self._is_single else self.calls.run(path.absolute(), partial(question, path))
+        return False
+
+
+def _holds_store(path: Path) -> bool:
+    return store_in(path) != path
+
+
+def _is_import(path: Path) -> bool:
+    return is_imported(path if was_used(path) else store_in(path))
+
+
+def present_state(found: GivenDirectories) -> ImportState | None:
+    """Return the state of the import as this start finds it, None for other stores. Raises StoreRefused, OSError."""
+    imported = found.imported
+    if (state := read_state(imported)) is None or any(map(is_in_use, imported)):
+        return None
+    # The volume has other paths on its host than in a container.
+    drives = [str(store.absolute().parent) for store in found.stores] if state.is_in_place else state.drives
+    paths = [store.absolute().parent for store in imported] if state.is_in_place and not state.removing else []
+    is_due = state.phase == "complete" and not set(traces_in(paths)).issubset(state.traces)
+    if is_due or state.refusal:
+        return write_state(imported, state, phase="checking" if is_due else state.phase, drives=drives, refusal=[])
+    if drives != state.drives:
+        try:
+            return write_state(imported, state, drives=drives)
+        except OSError:
+            if state.phase != "complete":  # a complete store starts on a full disk, too
+                raise
+    return state
+
+
+@contextmanager
+def resuming_import(found: GivenDirectories) -> Iterator[None]:
+    """Let the nodes that run in the block complete an import. Exit with an error if they have refused to."""
+    try:
+        state = None if is_supervised() else present_state(found)
+    except (DynafsError, OSError) as error:
+        fail(message_with_advice(error), EXIT_USAGE)
+    if state is None or state.phase == "complete":
+        yield
+        return
+    os.environ[STORES_VARIABLE] = json.dumps([str(store.absolute()) for store in found.imported])
+    yield
+    if (state := read_state(found.imported)) is not None and state.refusal:
+        fail(state.refusal[0], EXIT_USAGE, state.refusal[1:])
+
+
+def importer_of(data: Path | None) -> Callable[[Services], Awaitable[None]] | None:
+    """Return a node's part in an incomplete import, None if there is none. Raises StoreRefused."""
+    stores = [Path(one) for one in json.loads(os.environ.get(STORES_VARIABLE, "[]"))]
+    if data is None or (state := read_state(stores)) is None or state.phase == "complete":
+        return None
+    return partial(_lead, stores) if data.absolute() == stores[0] else partial(_follow, stores)
+
+
+async def _follow(stores: Sequence[Path], services: Services) -> None:
+    await wait_for_import(stores)
+    services.status.is_importing = False
+
+
+async def _lead(stores: Sequence[Path], services: Services) -> None:
+    status = services.status
+    while status.is_starting:  # noqa: ASYNC110
+        await asyncio.sleep(POLL_S)
+    state = await asyncio.to_thread(read_state, stores)
+    assert state is not None
+    root = Provisions.of(os.environ, Problems()).key
+    is_complete = await ImportJob(services, stores, state, root.key_id if root else "").run()
+    if is_complete and ONLY_VARIABLE not in os.environ:
+        status.import_progress = ""
+        status.is_importing = False
+    else:
+        os.kill(os.getppid() if is_supervised() else os.getpid(), signal.SIGTERM)
