@@ -26,6 +26,7 @@ TYPED_TOOLS = (
     "tools/bench/links",
     "tools/stress/memory.py",
     "tools/bench/minio_cluster.py",
+    "tools/bench/minio_import.py",
     "tools/bench/mirror.py",
     "tools/bench/mixed",
     "tools/bench/peers",

@@ -7,7 +7,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-_FIELDS = (
+FIELDS = (
     "ContentType",
     "CacheControl",
     "Metadata",
@@ -16,7 +16,7 @@ _FIELDS = (
     "ObjectLockLegalHoldStatus",
 )
 #: {operation: the field of its response}
-_SETTINGS = {
+SETTINGS = {
     "get_bucket_versioning": "Status",
     "get_object_lock_configuration": "ObjectLockConfiguration",
     "get_bucket_tagging": "TagSet",
@@ -28,7 +28,7 @@ def contents_of(s3: Any) -> dict[str, Any]:
     """Return the settings of all buckets, and the history of each file."""
     found: dict[str, Any] = {}
     for bucket in (one["Name"] for one in s3.list_buckets()["Buckets"]):
-        for operation, field in _SETTINGS.items():
+        for operation, field in SETTINGS.items():
             with suppress(ClientError):  # not set
                 found[f"{bucket} {field}"] = getattr(s3, operation)(Bucket=bucket).get(field)
         with suppress(ClientError):
@@ -47,5 +47,5 @@ def _version(s3: Any, bucket: str, listed: dict[str, Any]) -> dict[str, Any]:
     return {
         "sha256": hashlib.sha256(response["Body"].read()).hexdigest(),
         "tags": s3.get_object_tagging(**name)["TagSet"],
-        **{field: response.get(field) for field in _FIELDS},
+        **{field: response.get(field) for field in FIELDS},
     }

@@ -17,5 +17,7 @@ The files cover:
 - `tls`: a TLS key and `_FILE` secrets with mode 644, four directories, and the entry point by its path
 - `bare`: the default command, as root on a bind mount of another user
 - `bitnami`: no command, `MINIO_DEFAULT_BUCKETS`, and a volume at `/bitnami/minio/data`; on dynafs only
-- `move`: a volume of the real MinIO, which is refused untouched and then copied by `configs/compose.from-minio.yaml`
+- `swap`, `swap-user`, `swap-bitnami`: the image changes on a filled volume, and back; as root, with `user:`, and at
+  Bitnami's path. The start script uses the `mc` of the same image
+- `move`: a volume of the real MinIO, which is copied by `configs/compose.from-minio.yaml`
 """

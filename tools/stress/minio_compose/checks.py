@@ -12,7 +12,10 @@ from tools.stress.progress import check
 
 FILES = Path(__file__).with_name("files")
 RECIPE = Path(__file__).parents[3] / "configs/compose.from-minio.yaml"
-RECIPE_PAGE = "from-minio.md#copy-an-old-volume"
+FINGERPRINT = (
+    "find . -mindepth 1 -name .dynafs -prune -o -printf '%p %m %u %T@\\n' | sort; "
+    "find . -name .dynafs -prune -o -type f -exec sha256sum {} + | sort"
+)
 #: As they name themselves in the header Server.
 DYNAFS, MINIO = "dynafs", "MinIO"
 
@@ -92,22 +95,34 @@ def check_file(file: str, engine: Engine) -> None:
         list(pool.map(partial(_check_on, engine, file), (DYNAFS, MINIO)))
 
 
+def check_swap(engine: Engine, *, user: str, path: str) -> None:
+    """Fill a volume with MinIO, change the image, change it back, and change it again.
+
+    path: where dynafs finds the volume. Only Bitnami's scripts would take MinIO to another one than /data.
+    """
+    name, text = f"swap-{user}{path.replace('/', '-')}", secrets.token_hex(16)
+    (folder := engine.work / name).mkdir()
+    engine.as_root(folder, f"chown {user}:{user} .")
+    with engine.volume(name, folder) as volume:
+        for number, store in enumerate((MINIO, DYNAFS, MINIO, DYNAFS)):
+            variables = {"VOLUME": volume, "USER_ID": user, "MOUNT": path if store == DYNAFS else "/data"}
+            before = engine.as_root(folder, FINGERPRINT)
+            with _project(engine, f"{name}-{number}", "swapped", store, **variables) as project:
+                _use(project, store, "read" if number else "write", text)
+                _stop(project)
+            if store == DYNAFS:
+                check(f"{project.name}: MinIO's files are untouched", engine.as_root(folder, FINGERPRINT) == before)
+
+
 def check_move(engine: Engine) -> None:
-    """Fill a directory with MinIO, see it refused, follow the recipe, and use the new volume."""
+    """Fill a directory with MinIO, follow the recipe that copies it, and use the new volume."""
     text, folder = secrets.token_hex(16), engine.work / "old-data"
     folder.mkdir()
     key = {"MINIO_ROOT_USER": "mover", "MINIO_ROOT_PASSWORD": secrets.token_hex(6)}
-    fingerprint = "find . -printf '%p %m %u %T@\\n' | sort; find . -type f -exec sha256sum {} + | sort"
     with engine.volume("old", folder) as old, engine.volume("new") as new:
         with _project(engine, "before", "moved", MINIO, VOLUME=old, INIT="fill", **key) as project:
             _use(project, MINIO, "write", text)
             _stop(project)
-        before = engine.as_root(folder, fingerprint)
-        with _project(engine, "unmoved", "moved", DYNAFS, VOLUME=old, INIT="compare", **key) as project:
-            project.compose("up", "-d", "minio")
-            is_refused = project.exit_code("minio") != 0 and RECIPE_PAGE in project.compose("logs", "minio")
-            check("MinIO's volume is refused, and the message leads to the recipe", is_refused)
-        check("it is untouched", engine.as_root(folder, fingerprint) == before)
         images = {"MINIO_IMAGE": engine.real_image, "DYNAFS_IMAGE": engine.image}
         with Project(engine, "recipe", RECIPE, OLD_VOLUME=old, NEW_VOLUME=new, **images, **key) as recipe:
             for attempt, copied in (("first", 3), ("second", 0)):
@@ -124,6 +139,9 @@ CHECKS: Mapping[str, Callable[[Engine], None]] = {
     **{file: partial(check_file, file) for file in ("usual", "folders", "domain", "tls", "bare")},
     # Bitnami's scripts choose the directory and make the buckets, so MinIO's own program cannot run this file.
     "bitnami": partial(_check_on, file="bitnami", store=DYNAFS),
+    "swap": partial(check_swap, user="0", path="/data"),
+    "swap-user": partial(check_swap, user="1000", path="/data"),
+    "swap-bitnami": partial(check_swap, user="1001", path="/bitnami/minio/data"),
     "move": check_move,
 }
 

@@ -1,0 +1,113 @@
+"""Kills imports at random times, or cuts their power, and compares the resumed ones with MinIO's answers."""
+
+import fcntl
+import os
+import random
+import shutil
+import struct
+import subprocess
+import time
+from collections import Counter
+from pathlib import Path
+
+from dynafs.cli.minio.importing.state import read_state
+from dynafs.config.imported_store import STORE_FOLDER
+from tools.bench.programs import conda_program
+from tools.stress.disk_limits import EXT4_IOC_SHUTDOWN, SHUTDOWN_WITHOUT_FLUSH
+from tools.stress.migration.answers import answers_of, differences
+from tools.stress.migration.samples import fill_samples
+from tools.stress.migration.servers import dynafs_on, minio_on
+from tools.stress.progress import print_step
+
+IMPORTS = 30
+SEED = 1
+#: Further versions, so that most of an import's time goes into copying.
+KEYS, VERSIONS_PER_KEY = 10, 15
+#: Every so many imports are interrupted before their node listens, or soon after.
+EARLY_EVERY = 6
+
+
+class _Disk:
+    """A file system in a file, whose unsynced writes can be lost."""
+
+    def __init__(self, work: Path) -> None:
+        self._image = work / "disk.img"
+        self.path = work / "disk"
+        self.path.mkdir()
+        with self._image.open("wb") as file:
+            file.truncate(4 << 30)
+        subprocess.run(["mkfs.ext4", "-q", "-F", str(self._image)], check=True)
+
+    def mount(self) -> None:
+        subprocess.run(["mount", "-o", "loop", str(self._image), str(self.path)], check=True)
+
+    def unmount(self) -> None:
+        subprocess.run(["umount", str(self.path)], check=True)
+
+    def cut_power(self) -> None:
+        descriptor = os.open(self.path, os.O_RDONLY)
+        try:
+            fcntl.ioctl(descriptor, EXT4_IOC_SHUTDOWN, struct.pack("I", SHUTDOWN_WITHOUT_FLUSH))
+        finally:
+            os.close(descriptor)
+
+
+def check_interruptions(work: Path) -> int:
+    """Return the number of answers that differ after a resume."""
+    disk = _Disk(work)
+    disk.mount()
+    try:
+        return _interrupt_all(work, disk)
+    finally:
+        disk.unmount()
+
+
+def _interrupt_all(work: Path, disk: _Disk) -> int:
+    drive = disk.path / "drive"
+    store = drive / STORE_FOLDER
+    with minio_on(conda_program("minio", "minio-server"), work, str(drive)) as minio:
+        fill_samples(minio.s3)
+        minio.s3.create_bucket(Bucket="long", ObjectLockEnabledForBucket=True)
+        for number in range(KEYS * VERSIONS_PER_KEY):
+            minio.s3.put_object(Bucket="long", Key=f"key-{number % KEYS}", Body=b"%d" % number)
+        expected = answers_of(minio.s3)
+    start_s, import_s = _durations(work, drive)
+    rng = random.Random(SEED)
+    phases = Counter[str]()
+    failures = 0
+    while sum(phases.values()) < IMPORTS:
+        shutil.rmtree(store)
+        os.sync()
+        number = sum(phases.values())
+        with dynafs_on(work, str(drive), is_awaited=False) as dynafs:
+            if number % EARLY_EVERY < EARLY_EVERY - 1:
+                dynafs.wait_for("import.progress")
+                time.sleep(rng.uniform(0, import_s))
+            else:
+                time.sleep(rng.uniform(start_s / 2, start_s))
+            if is_cut := rng.random() < 0.5:
+                disk.cut_power()
+            dynafs.kill()
+        disk.unmount()
+        disk.mount()
+        state = read_state([store])
+        phase = "before the store" if state is None else "while copying" if state.fingerprint else "before copying"
+        with dynafs_on(work, str(drive)) as dynafs:
+            problems = differences(expected, answers_of(dynafs.s3))
+        if state is None or state.phase != "complete":
+            phases[f"{'power cut' if is_cut else 'killed'} {phase}"] += 1
+        failures += len(problems)
+        for problem in problems:
+            print_step(f"FAILED: import {number + 1}: {problem}")
+    print_step(f"{IMPORTS} imports resumed, {failures} answers differ: {dict(phases)}")
+    return failures
+
+
+def _durations(work: Path, drive: Path) -> tuple[float, float]:
+    """Return how long an undisturbed start takes until it begins to import, and how long the import takes."""
+    began_s = time.monotonic()
+    with dynafs_on(work, str(drive), is_awaited=False) as dynafs:
+        dynafs.wait_for("import.progress")
+        listening_s = time.monotonic()
+        dynafs.wait_for("import.completed")
+        return listening_s - began_s, time.monotonic() - listening_s
