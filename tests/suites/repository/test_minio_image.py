@@ -3,6 +3,7 @@
 import os
 import shutil
 import subprocess
+import sys
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
@@ -31,6 +32,8 @@ class Image:
         self.replace("sleep", "")
         self.replace("seq", "echo 1 2 3 4")
         self.replace("find", "")
+        self.replace("python", f'exec "{sys.executable}" "$@"')
+        self.variables = {"HOME": str(folder), "TMPDIR": str(folder)}
 
     def replace(self, program, script):
         (self.programs / program).write_text(f"#!/bin/sh\n{script}\n")
@@ -41,7 +44,7 @@ class Image:
         # Docker hands its own proxy to every container.
         variables["http_proxy"] = f"http://127.0.0.1:{free_port()}"
         command = [SCRIPTS / script, *arguments]
-        return subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
+        return subprocess.run(command, env=variables | self.variables, capture_output=True, text=True, check=False)
 
 
 class Probe(BaseHTTPRequestHandler):
@@ -87,8 +90,9 @@ def test_every_start_becomes_the_command(image, start, arguments):
 
 
 @needs_curl
-@pytest.mark.parametrize("words", ["ready local", "ready local --insecure"])
+@pytest.mark.parametrize("words", ["ready local", "ready local --insecure", "-q ready --insecure local"])
 def test_health_check_waits_until_the_node_is_ready(image, node, words):
+    image.replace("python", "exit 9")
     node.statuses = [503, 503, 200]
     record(image.data, node.server_port)
     assert image.run("mc", *words.split()).returncode == 0
@@ -116,10 +120,35 @@ def test_health_check_fails_and_says_why(image, node, state):
     assert {"not ready": "503", "stopped": "curl: (7)", "never started": "no node"}[state] in done.stderr
 
 
-@pytest.mark.parametrize("words", ["", "ready", "ready other", "mb local/a", "alias set local http://a user hunter22"])
-def test_mc_refuses_any_other_use(image, node, words):
+@needs_curl
+def test_health_check_finds_a_store_beside_minios_data_without_python(image, node):
+    image.replace("python", "exit 9")
+    image.variables["MC_HOST_local"] = f"http://127.0.0.1:{free_port()}"
+    record(image.data / ".dynafs", node.server_port)
+    assert image.run("mc", "ready", "local").returncode == 0
+    assert len(node.paths) == 1
+
+
+@pytest.mark.parametrize("source", ["variable", "home", "no home"])
+def test_ready_local_follows_the_alias_in_a_container_without_a_node(image, node, source):
+    url = f"http://127.0.0.1:{node.server_port}"
+    image.variables |= {"variable": {"MC_HOST_local": url}, "home": {}, "no home": {"HOME": "/nonexistent"}}[source]
+    if source != "variable":
+        assert image.run("mc", "alias", "set", "local", url, "user", "hunter22", "--api", "S3v4").returncode == 0
+    assert image.run("mc", "ready", "local").returncode == 0
+    assert node.paths == ["/minio/health/cluster"]
+
+
+def test_local_is_the_node_in_this_container(image, node):
+    node.statuses = [404]
     record(image.data, node.server_port)
-    done = image.run("mc", *words.split())
+    assert image.run("mc", "ls", "local/my photos").returncode == 1
+    assert [path.partition("?")[0] for path in node.paths] == ["/my%20photos"]
+
+
+def test_mc_refuses_what_it_does_not_run(image, node):
+    record(image.data, node.server_port)
+    done = image.run("mc", "admin", "user", "add", "local", "user", "hunter22")
     assert (done.returncode, done.stdout, node.paths) == (2, "", [])
-    assert "dynafs mb" in done.stderr
+    assert "dynafs key create" in done.stderr
     assert "hunter22" not in done.stderr
