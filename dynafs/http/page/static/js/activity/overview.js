@@ -11,12 +11,6 @@ import { keyNames, keysIn, showChanges } from "./changes.js";
 import { chart } from "./chart.js";
 import { activityHead } from "./tabs.js";
 
-/**
- * @typedef {object} NodeActivity lists with one value per interval
- * @property {number[]} until_unix_ms @property {number[]} requests @property {number[]} errors
- * @property {number[]} received_bytes @property {number[]} sent_bytes @property {number[]} p50_ms @property {number[]} p99_ms
- */
-
 /** @param {Context} context */
 export function showActivity({ view, session, signal }) {
   setTitle("Activity");

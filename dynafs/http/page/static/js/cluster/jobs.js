@@ -31,16 +31,7 @@ const MIB = 1024 * 1024;
 /** The limit of a job that has none. */
 const UNLIMITED = 2 ** 40;
 
-/**
- * @typedef {object} Job
- * @property {string} name @property {string} state @property {boolean} is_paused @property {number} runs
- * @property {number} items @property {number} mended @property {number} queued @property {number} bytes_per_s
- * @property {number | null} bytes_per_s_max @property {string} last_error
- * @property {string} phase @property {number | null} progress @property {number | null} left_s
- * @property {number | null} finished_unix_ms @property {number | null} overdue_s
- *
- * @typedef {Pick<Job, "phase" | "progress" | "left_s" | "bytes_per_s" | "is_paused">} Transfer
- */
+/** @typedef {Pick<Job, "phase" | "progress" | "left_s" | "bytes_per_s" | "is_paused">} Transfer */
 
 /** @param {Transfer} one @returns {string} like "41 % of the chunks, 80 MiB/s, about 3 min 10 s left" */
 export function progressInWords(one) {

@@ -1,13 +1,6 @@
 /** Machines in place of their nodes, for views of the whole cluster. */
 
 /**
- * @typedef {object} MachineStatus one of the machines in /v1/ring/status
- * @property {string} machine @property {string} zone @property {string[]} nodes @property {string[]} down
- * @property {boolean} is_draining @property {number} disks @property {number} share @property {number} bytes
- * @property {number} disk_bytes @property {number} free_bytes
- */
-
-/**
  * Return a row for each machine and for each node on its own.
  *
  * @param {{nodes: NodeStatus[], machines?: MachineStatus[]}} status nodes of an older version send no machines

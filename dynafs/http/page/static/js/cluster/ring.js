@@ -7,23 +7,7 @@ const RADIUS = 78;
 const WIDTH = 22;
 const GAP = 0.018;
 
-/**
- * @typedef {object} NodeStatus one row of /v1/ring/status
- * @property {string} node @property {string} state @property {string} zone @property {number} weight
- * @property {boolean} is_draining @property {number} started_unix_ms @property {number} partitions
- * @property {number} share @property {number} bytes @property {number} clock_offset_ms
- * @property {number | null} dead_bytes @property {number | null} disk_bytes @property {number | null} free_bytes
- * @property {number | null} [index_free_bytes] @property {number | null} [saved_bytes]
- * @property {number | null} [round_trip_ms] @property {string} [path] @property {string} [path_problem]
- * @property {boolean} [is_refilling] @property {string} [release]
- * @property {number} [down_since_unix_ms] @property {boolean} [may_be_down_longer]
- * @property {string} [absence] @property {boolean} [is_vacated]
- * @property {(import("./jobs.js").Transfer & {job: string})[]} [transfers]
- * @property {string} http @property {string} problem @property {string} [machine] @property {string} [disk]
- * @property {import("./machines.js").MachineStatus} [whole] only in a row that stands for a machine
- *
- * @typedef {{node: string, partitions: number, done: number | null}} Incoming one row of /v1/ring/transfers
- */
+/** @typedef {{node: string, partitions: number, done: number | null}} Incoming one row of /v1/ring/transfers */
 
 /**
  * Return the picture. Screen readers get the table beside it.
