@@ -38,6 +38,23 @@ async def test_node_that_ends_and_returns_is_seen(open_page: OpenPage, expect: A
     await expect(health).to_contain_text(CALM)
 
 
+async def test_advice_in_a_healthy_cluster_does_not_look_like_a_problem(open_page, expect, nodes) -> None:
+    page = await open_page("/ui/cluster")
+    health = page.locator(".health")
+    looks = "one => [getComputedStyle(one).backgroundColor, one.querySelector('svg').innerHTML]"
+    await expect(health.locator("strong")).to_have_text(CALM)
+    calm_color, calm_icon = await health.evaluate(looks)
+    await nodes.kill("n3")
+    try:
+        await expect(health).to_contain_text("less protected than it should be")
+        color, icon = await health.evaluate(looks)
+    finally:
+        await nodes.start("n3")
+    await expect(health).to_contain_text(CALM)
+    assert calm_color != color
+    assert calm_icon != icon
+
+
 async def test_every_page_shows_the_verdict_while_something_is_wrong(open_page, expect, nodes) -> None:
     await nodes.kill("n3")
     try:

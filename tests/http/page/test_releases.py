@@ -27,7 +27,7 @@ async def test_a_node_shows_its_release_or_since_when_it_is_down(open_page, expe
 
 async def test_nodes_on_one_disk_get_no_green_tick_and_no_object_survives_it(open_page, expect, store):
     page = await open_page("/ui/cluster")
-    await expect(page.locator(".health.attention")).to_contain_text("losing one disk would lose data")
+    await expect(page.locator(".health.advice")).to_contain_text("losing one disk would lose data")
     await store(page, "one-disk/a.txt", "a")
     await page.goto("/ui/files/one-disk/")
     await page.get_by_role("row", name="a.txt").click()

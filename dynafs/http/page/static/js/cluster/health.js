@@ -29,7 +29,7 @@ export function health(verdict) {
   return h(
     "section",
     { class: `health ${toneOf(verdict)}`, role: "status" },
-    icon(toneOf(verdict) === "good" ? "check" : "warning"),
+    icon({ good: "check", advice: "info" }[toneOf(verdict)] ?? "warning"),
     h("div", {}, h("strong", {}, summary), lines.map((/** @type {string} */ one) => h("p", {}, withCode(one))), details),
   );
 }
@@ -69,7 +69,7 @@ function clauses(advice) {
 
 /** @param {{verdict: string, survives: {disks: number} | null}} status @returns {string} */
 function toneOf({ verdict, survives }) {
-  if (verdict === "healthy") return survives?.disks ? "good" : "attention";
+  if (verdict === "healthy") return survives?.disks ? "good" : "advice";
   return verdict === "warning" || verdict === "degraded" ? "attention" : "bad";
 }
 
