@@ -169,7 +169,7 @@ CONSOLE = [
          console("providers/saving.js", "await it.saveInSpec('providers', bucket, {client_id: 'ours'}, false)"),
          "ours", CLAIM, PROVIDER, at="provider"),
     edit("activity/targets.js",
-         in_view("activity/targets.js", "it.showTargets({view, signal})", "Edit", ("Secret", "ours"), "Save target"),
+         in_view("activity/targets.js", "it.showTargets({view, signal})", "Edit", ("Secret", "ours"), "Save webhook"),
          '"has_secret":true', MOVED, target, at="/targets"),
     edit("files/bucket_encryption.js",
          console("files/bucket_encryption.js", "await it.editEncryption(bucket)", ["Encrypt new objects"], "Save"),

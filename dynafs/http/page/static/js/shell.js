@@ -12,7 +12,7 @@ const PLACES = [
   ["cluster", "Cluster", "/ui/cluster"],
   ["activity", "Activity", "/ui/activity"],
   ["keys", "Keys", "/ui/keys"],
-  ["targets", "Targets", "/ui/targets"],
+  ["targets", "Webhooks", "/ui/targets"],
 ];
 
 /** How often a node that does not reply is asked again. */

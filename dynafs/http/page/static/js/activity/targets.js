@@ -17,21 +17,21 @@ const targetUrl = (/** @type {string} */ name) => `/v1/targets/${encodeURICompon
 
 /** @param {Context} context */
 export function showTargets({ view, signal }) {
-  setTitle("Event targets");
+  setTitle("Webhooks");
   const body = h("div", { class: "view-body" });
   const load = async () => {
     const { targets } = await call("GET", "/v1/targets", { signal });
     redraw(body, targets.length ? h("ul", { class: "keys" }, targets.map((/** @type {Target} */ one) => row(one, draw))) : nothing());
   };
   const draw = () => load().catch(noteFailure);
-  const add = h("button", { class: "primary", onclick: () => edit().then(draw) }, icon("add"), "New target");
-  fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Event targets"), add), body);
+  const add = h("button", { class: "primary", onclick: () => edit().then(draw) }, icon("add"), "New webhook");
+  fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Webhooks"), add), body);
   pollQuietly(load, signal);
 }
 
 function nothing() {
-  const text = "A target is a webhook. The event rules of a bucket send its writes and deletes there. Define one here, or from a terminal:";
-  return h("div", { class: "empty" }, icon("targets"), h("h2", {}, "No targets yet"), h("p", {}, text), command("dynafs target set NAME URL"));
+  const text = "The event rules of a bucket send its writes and deletes to a webhook. Define one here, or from a terminal:";
+  return h("div", { class: "empty" }, icon("targets"), h("h2", {}, "No webhooks yet"), h("p", {}, text), command("dynafs target set NAME URL"));
 }
 
 /** @param {Target} target @param {() => Promise<void>} draw */
@@ -76,20 +76,20 @@ function edit(target) {
     const change = status.checked === Boolean(target?.gets_status) ? {} : { gets_status: status.checked };
     return call("PUT", targetUrl(target?.name ?? name.value), { json: { ...change, url: url.value.trim(), secret: drop.checked ? "" : isKept ? null : secret.value } });
   };
-  return ask({ title: target ? `Target ${target.name}` : "New target", content, submit: "Save target", read });
+  return ask({ title: target ? `Webhook ${target.name}` : "New webhook", content, submit: "Save webhook", read });
 }
 
 /** @param {string} name */
 async function checkUnused(name) {
   const { targets } = await call("GET", "/v1/targets");
-  if (targets.some((/** @type {Target} */ one) => one.name === name)) throw new ApiError("A target of this name exists.", 0, "request_invalid");
+  if (targets.some((/** @type {Target} */ one) => one.name === name)) throw new ApiError("A webhook of this name exists.", 0, "request_invalid");
 }
 
 /** @param {Target} target */
 function remove({ name, buckets, backlog, gets_status: getsStatus }) {
   const isUsed = buckets.length > 0 || backlog > 0;
-  const text = isUsed ? `This discards ${counted(backlog, "waiting event")}, and all later ones from ${counted(buckets.length, "bucket")}.` : "No rule uses this target.";
+  const text = isUsed ? `This discards ${counted(backlog, "waiting event")}, and all later ones from ${counted(buckets.length, "bucket")}.` : "No rule uses this webhook.";
   const loss = getsStatus ? " It will no longer be notified when the status of the cluster changes." : "";
   const act = () => call("DELETE", targetUrl(name), { query: { force: String(isUsed) } });
-  return confirmByTyping({ title: "Remove a target", text: text + loss, name, submit: "Remove", act });
+  return confirmByTyping({ title: "Remove a webhook", text: text + loss, name, submit: "Remove", act });
 }

@@ -147,11 +147,11 @@ export async function editNotifications(bucket, isOperator) {
   return editRules(bucket, {
     setting: "notifications",
     title: "Event rules",
-    text: `Send writes and deletes to a webhook. ${names.length ? `Targets: ${names.join(", ")}.` : "An operator defines it under Targets."}`,
+    text: `Send writes and deletes to a webhook. ${names.length ? `Webhooks: ${names.join(", ")}.` : "An operator defines it under Webhooks."}`,
     create: (others) => ({ id: freeId(others), target: names[0], events: Object.keys(EVENTS) }),
     fields: (rule) => [
       input(rule, "id", "Name", { placeholder: "Optional", maxlength: 255 }),
-      input(rule, "target", "Target", { required: true }),
+      input(rule, "target", "Webhook", { required: true }),
       input(rule, "prefix", "Path prefix", { placeholder: "All objects" }),
       input(rule, "suffix", "Path suffix", { placeholder: "Optional, such as .jpg" }),
       choices(rule, "events", "Events", [...new Set([...Object.keys(EVENTS), ...rule.events])], EVENTS),
