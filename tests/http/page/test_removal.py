@@ -11,6 +11,11 @@ from tests.support.processes import PatientCluster
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
+COLORS = """(marks) => marks.map((one) => {
+    const painted = one.querySelector(".swatch") ?? one.parentElement;
+    return [one.textContent, getComputedStyle(painted).color];
+})"""
+
 
 @pytest_asyncio.fixture(loop_scope="session")
 async def nodes(browser, tmp_path):
@@ -34,6 +39,41 @@ async def test_the_all_clear_is_shown_only_while_it_holds(open_page, expect, nod
     await expect(cleared).to_have_count(0)
     await nodes.kill("n1")
     await expect(page.get_by_role("heading", name="Removed nodes")).to_have_count(0)
+
+
+async def test_nodes_keep_their_colours_after_a_removal(open_page, expect, nodes):
+    page = await open_page("/ui/cluster", is_logged_in=False)
+
+    async def colors(count):
+        """Return the colours of the ring's arcs and of the charts' legend."""
+        found = {}
+        for view, mark in (("cluster", ".ring .name"), ("activity", ".legend li")):
+            await page.goto(f"/ui/{view}")
+            await expect(page.locator(mark)).to_have_count(count)
+            found[view] = dict(await page.locator(mark).evaluate_all(COLORS))
+        return found
+
+    before = await colors(4)
+    await change_ring(nodes, "leave n2")
+    after = await colors(3)
+    for view, found in before.items():
+        assert len(set(found.values())) == 4
+        del found["n2"]
+        assert after[view] == found
+
+
+async def test_names_that_choose_the_same_colour_get_and_keep_different_ones(open_page):
+    script = """async (names) => {
+        const colors = await import(document.querySelector("script[type=module]").src.replace("main.js", "colors.js"));
+        return names.map(colors.colorsOf("zones", names));
+    }"""
+    page = await open_page(is_logged_in=False)
+    east, north = await page.evaluate(script, ["east", "north"])
+    assert east != north
+    await page.reload()
+    assert await page.evaluate(script, ["north"]) == [north]
+    many = await page.evaluate(script, ["north", *"abcdefgh"])
+    assert (many[0], len(set(many))) == (north, 6)
 
 
 async def test_a_plan_names_the_dead_member_that_it_relies_on(open_page, expect, nodes):

@@ -10,7 +10,7 @@ const SPAN_MIN_MS = 10 * 60 * 1000;
 /**
  * @typedef {object} Line
  * @property {string} name of the node
- * @property {number} color number of a colour
+ * @property {string} color a CSS class
  * @property {number[]} times Unix milliseconds, ascending
  * @property {number[]} values
  *
@@ -32,7 +32,7 @@ export function chart({ title, lines, words, isTotal = false }) {
     const points = times.map((time, i) => `${x(time).toFixed(1)},${y(values[i]).toFixed(1)}`);
     // A line of one point is not drawn; one from a point to itself is a dot.
     if (points.length === 1) points.push(points[0]);
-    picture.append(svg("polyline", { points: points.join(" "), class: `series-${color % 6}` }));
+    picture.append(svg("polyline", { points: points.join(" "), class: color }));
   }
   const reading = h("span", { class: "reading soft" });
   const plot = h("div", { class: "plot", "data-top": words(top) }, picture);

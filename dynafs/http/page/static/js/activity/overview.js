@@ -2,6 +2,7 @@
 
 import { call } from "../api.js";
 import { health } from "../cluster/health.js";
+import { colorsOf } from "../colors.js";
 import { fill, h, redraw, setTitle } from "../element.js";
 import { byName, count, size } from "../format.js";
 import { icon } from "../icons.js";
@@ -38,20 +39,21 @@ export function showActivity({ view, session, signal }) {
 function allCharts({ interval_s, nodes }) {
   const names = Object.keys(nodes).sort(byName);
   if (!names.some((name) => nodes[name].requests.length)) return [nothingYet()];
+  const colorOf = colorsOf("nodes", names);
   /** @param {keyof NodeActivity} field */
-  const rate = (field) => names.map((name, color) => ({ name, color, times: nodes[name].until_unix_ms, values: nodes[name][field].map((value) => value / interval_s) }));
+  const rate = (field) => names.map((name) => ({ name, color: colorOf(name), times: nodes[name].until_unix_ms, values: nodes[name][field].map((value) => value / interval_s) }));
   /** Intervals without requests have no time to show. @param {"p50_ms" | "p99_ms"} field */
   const times = (field) =>
-    names.map((name, color) => {
+    names.map((name) => {
       const node = nodes[name];
       const busy = node.requests.map((_, i) => i).filter((i) => node.requests[i]);
-      return { name, color, times: busy.map((i) => node.until_unix_ms[i]), values: busy.map((i) => node[field][i]) };
+      return { name, color: colorOf(name), times: busy.map((i) => node.until_unix_ms[i]), values: busy.map((i) => node[field][i]) };
     });
   const perSecond = (/** @type {number} */ value) => `${value < 10 ? Number(value.toFixed(1)) : count(Math.round(value))}/s`;
   const bytesPerSecond = (/** @type {number} */ value) => `${size(Math.round(value))}/s`;
   const ms = (/** @type {number} */ value) => (value < 1000 ? `${Number(value.toPrecision(2))} ms` : `${(value / 1000).toFixed(1)} s`);
   return [
-    h("ul", { class: "legend" }, names.map((name, color) => h("li", {}, h("span", { class: `swatch series-${color % 6}` }), name))),
+    h("ul", { class: "legend" }, names.map((name) => h("li", {}, h("span", { class: `swatch ${colorOf(name)}` }), name))),
     chart({ title: "Requests", lines: rate("requests"), words: perSecond, isTotal: true }),
     chart({ title: "Failed requests", lines: rate("errors"), words: perSecond, isTotal: true }),
     chart({ title: "Received", lines: rate("received_bytes"), words: bytesPerSecond, isTotal: true }),

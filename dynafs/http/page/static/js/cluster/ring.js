@@ -1,5 +1,6 @@
 /** The ring as a picture: an arc for each node, as long as its share; a second arc grows while partitions move. */
 
+import { colorsOf } from "../colors.js";
 import { svg } from "../element.js";
 import { byName, count, size } from "../format.js";
 
@@ -18,11 +19,12 @@ const GAP = 0.018;
  */
 export function ringPicture(nodes, incoming, center, below, zones = zonesOf(nodes)) {
   const picture = svg("svg", { class: "ring", viewBox: "-100 -100 200 200", "aria-hidden": "true" });
+  const colorOf = colorsOf("zones", zones);
   const whole = nodes.reduce((sum, one) => sum + one.partitions, 0) || 1;
   let start = -Math.PI / 2;
   for (const one of nodes) {
     const end = start + (2 * Math.PI * one.partitions) / whole;
-    const group = svg("g", { class: one.state.startsWith("U") ? `zone-${zones.indexOf(one.zone) % 6}` : "down" });
+    const group = svg("g", { class: one.state.startsWith("U") ? colorOf(one.zone) : "down" });
     group.append(svg("title", {}, `${one.node}: ${count(one.partitions)} replicas of partitions, ${size(one.bytes)}, zone ${one.zone}`));
     if (end > start) group.append(arc(start, end, RADIUS, WIDTH));
     const pulls = incoming.filter((pull) => (one.whole?.nodes ?? [one.node]).includes(pull.node));
