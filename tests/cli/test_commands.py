@@ -187,6 +187,7 @@ async def test_census_explain_and_hints_commands(cluster, tmp_path: Path) -> Non
     assert (code, "all data has all its replicas" in out) == (0, True)
     code, out, _ = await dynafs("explain", "demo/f", url=url)
     assert (code, "nothing: all replicas are complete" in out) == (0, True)
+    assert "n1    replica  yes" in out
     code, out, _ = await dynafs("hints", url=url)
     assert (code, out.strip()) == (0, "no node stores hints for others")
     await cluster.stop("n3")

@@ -12,8 +12,10 @@ from dynafs.api.operating.ring import (
     Capacity,
     MachineStatus,
     MemberStatus,
+    PastRing,
     PlannedNode,
     PlannedTransfer,
+    RingHistory,
     RingPlan,
     RingStatus,
 )
@@ -82,6 +84,14 @@ def test_status_has_each_node_whole_and_in_order(printed, prefix, count):
     assert (table.count("eu-central-1a"), table.count("up, leaving")) == (count, 1)
     assert "+4000 ms" in notes
     assert f"{prefix}20" not in notes
+
+
+def test_history_speaks_of_replicas(printed):
+    changes = ["copies from 2 to 3", "all fragments converted to copies"]
+    rings = [PastRing(epoch, "reached", [change], 0, 0) for epoch, change in enumerate(changes, 2)]
+    text = printed(RingHistory("n1", rings), "history")
+    assert "replication factor from 2 to 3" in text
+    assert "all fragments converted to replicas" in text
 
 
 def test_machines_and_their_nodes_share_one_table(printed):

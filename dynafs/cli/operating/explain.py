@@ -72,7 +72,8 @@ def _print_page(found: Explanation) -> None:
     for copy in found.nodes:
         hints = name_list(f"{node}: {number}" for node, number in copy.keeps_for.items())
         up = "yes" if copy.is_up else marked("red", "no")
-        table.add_row(copy.node, copy.role, up, copy.state, ", ".join(copy.versions), hints)
+        role = "replica" if copy.role == "owner" else copy.role
+        table.add_row(copy.node, role, up, copy.state, ", ".join(copy.versions), hints)
     out.print(table)
     parts = [f"chunks: {found.chunk_count}" + (f" ({found.coded_chunks} coded)" if found.coded_chunks else "")]
     for kind, counts in (("replicas", found.chunk_copies), ("fragments", found.fragments)):

@@ -47,7 +47,13 @@ def changes_in_words(changes: Iterable[str]) -> str:
     """Return all changes as one list. It is never shortened, because operators confirm it."""
     runs = groupby(changes, key=lambda change: change.partition(" ")[0])
     ordered = (change for _, run in runs for change in in_order(run))
-    return ", ".join(re.sub("^copies ", "replication factor ", change) for change in ordered)
+    return ", ".join(map(_change_in_words, ordered))
+
+
+def _change_in_words(change: str) -> str:
+    """Programs read the API's words, so only what people see gets those of the manual."""
+    change = re.sub("^copies ", "replication factor ", change)
+    return change.replace("converted to copies", "converted to replicas")
 
 
 def _print_effects(found: RingPlan) -> None:

@@ -127,7 +127,8 @@ def _print_disks(disks: list[Disk]) -> None:
         table.add_column(title, no_wrap=True)
     for one in (disk for disk in disks if disk in shown):
         known = (human_size(one.bytes), human_size(one.free_bytes or 0), f"{_fill(one):.0%}")
-        table.add_row(one.machine, one.path or "?", one.state, *(known if one.size_bytes else ("?",) * len(known)))
+        state = "resyncing" if one.state == "refilling" else one.state
+        table.add_row(one.machine, one.path or "?", state, *(known if one.size_bytes else ("?",) * len(known)))
     out.print(table)
     if len(disks) > len(shown):
         out.say(f"and {len(disks) - len(shown)} more disks, which --json lists")

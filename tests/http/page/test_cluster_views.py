@@ -142,8 +142,26 @@ async def test_more_copies_are_staged_after_a_join(
     await run(nodes, f"ring stage join n4 --address 127.0.0.1:{free_port()} --token {token}")
     await stage_four()
     await expect(page.get_by_text("a read will need 2 nodes (now 2) and a write 3 (now 2)")).to_be_visible()
+    await expect(page.locator(".staged")).to_contain_text("replication factor to 4")
     await page.get_by_role("button", name="Discard these changes").click()
     await expect(page.get_by_text("3 replicas of every object")).to_be_visible()
+
+
+async def test_history_and_progress_speak_of_replicas(open_page: OpenPage, expect: Any) -> None:
+    """The responses are edited, because the shared nodes cannot take such changes back."""
+    changes = ["copies from 2 to 3", "all fragments converted to copies"]
+    past = {"epoch": 2, "outcome": "reached", "changes": changes, "began_unix_ms": 0, "ended_unix_ms": 0}
+    transfer = {"job": "refill", "phase": "copies", "progress": 0.5, "left_s": None}
+    page = await open_page()
+    status = await (await page.request.get("/v1/ring/status")).json()
+    status["nodes"][0]["transfers"] = [transfer]
+    await page.route("**/v1/ring/status", lambda route: route.fulfill(json=status))
+    await page.route("**/v1/ring/history", lambda route: route.fulfill(json={"rings": [past | {"changes": []}, past]}))
+    await page.goto("/ui/cluster")
+    await expect(
+        page.get_by_text("replication factor from 2 to 3; all fragments converted to replicas")
+    ).to_be_visible()
+    await expect(page.get_by_text("50 % of the replicas")).to_be_visible()
 
 
 async def test_erasure_code_is_staged_with_its_costs(open_page: OpenPage, expect: Any) -> None:

@@ -70,7 +70,7 @@ def test_tutorial_shows_a_hinted_handoff_a_read_repair_and_growth(tmp_path):
         "read_quorum_lost",
         rf"^n\d +{down} +1 ",
         "^no node stores hints for others$",
-        rf"^{down} +owner +yes +current ",
+        rf"^{down} +replica +yes +current ",
         "^equal$",
         r"chunk\.quarantined",
         r"chunk\.repaired",

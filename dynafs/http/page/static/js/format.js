@@ -45,6 +45,11 @@ export function moment(unixMs) {
   return exact.format(unixMs);
 }
 
+/** @param {string} change of the ring, in the words of the API */
+export function changeInWords(change) {
+  return change.replace(/^copies /, "replication factor ").replace("converted to copies", "converted to replicas");
+}
+
 /** @param {number} s @returns {string} like "2 min 10 s" */
 export function duration(s) {
   if (!Number.isFinite(s)) return "";

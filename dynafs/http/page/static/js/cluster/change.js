@@ -3,7 +3,7 @@
 import { call } from "../api.js";
 import { fill, h, setTitle } from "../element.js";
 import { breadcrumb } from "../fields.js";
-import { byName, counted, size } from "../format.js";
+import { byName, changeInWords, counted, size } from "../format.js";
 import { icon } from "../icons.js";
 import { ask, confirmByTyping, note, noteFailure } from "../notes.js";
 import { go } from "../router.js";
@@ -57,7 +57,7 @@ function stageSection(status, plan, draw) {
     ),
   );
   const code = plan.coding?.code;
-  const staged = plan.staged.map((/** @type {string} */ text) => h("li", {}, icon("check"), text));
+  const staged = plan.staged.map((/** @type {string} */ text) => h("li", {}, icon("check"), changeInWords(text)));
   return h(
     "section",
     {},
@@ -196,7 +196,7 @@ function commitSection(plan, draw) {
   const commit = async () => {
     const isDone = await confirmByTyping({
       title: "Change the ring", name: force ? "force" : "commit", submit: "Begin to move",
-      text: `${plan.staged.join("; ")}. ${plan.coding?.effects.length ? "Stored data is converted in the background." : "Until the data has moved, this can be taken back."}${risk}`,
+      text: `${plan.staged.map(changeInWords).join("; ")}. ${plan.coding?.effects.length ? "Stored data is converted in the background." : "Until the data has moved, this can be taken back."}${risk}`,
       act: () => call("POST", "/v1/ring/commit", { json: { hash: plan.hash, ...(force && { force }) } }),
     });
     if (!isDone) return;

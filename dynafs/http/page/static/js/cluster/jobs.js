@@ -35,7 +35,7 @@ const UNLIMITED = 2 ** 40;
 
 /** @param {Transfer} one @returns {string} like "41 % of the chunks, 80 MiB/s, about 3 min 10 s left" */
 export function progressInWords(one) {
-  const done = `${Math.floor(100 * (one.progress ?? 0))} % of the ${one.phase}`;
+  const done = `${Math.floor(100 * (one.progress ?? 0))} % of the ${one.phase === "copies" ? "replicas" : one.phase}`;
   if (one.is_paused) return `${done}, paused`;
   return [done, one.bytes_per_s && `${size(one.bytes_per_s)}/s`, one.left_s !== null && `about ${duration(one.left_s)} left`].filter(Boolean).join(", ");
 }

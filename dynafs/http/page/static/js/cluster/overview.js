@@ -2,7 +2,7 @@
 
 import { call } from "../api.js";
 import { fill, h, redraw, setTitle, tableHead, tableOf } from "../element.js";
-import { ago, byName, count, counted, duration, moment, size, survivalInWords } from "../format.js";
+import { ago, byName, changeInWords, count, counted, duration, moment, size, survivalInWords } from "../format.js";
 import { icon } from "../icons.js";
 import { noteFailure } from "../notes.js";
 import { follow, onceFor } from "../repeat.js";
@@ -216,7 +216,7 @@ function historySection({ rings }) {
   const rows = [...rings].reverse().map((one) => {
     const when = one.ended_unix_ms || one.began_unix_ms;
     const took = one.began_unix_ms && one.ended_unix_ms ? ` in ${duration((one.ended_unix_ms - one.began_unix_ms) / 1000)}` : "";
-    return h("li", {}, h("span", {}, one.changes.join("; ") || "cluster created"), h("span", { class: "soft", title: when ? moment(when) : "" }, `${OUTCOMES[one.outcome] ?? one.outcome}${took}${when ? `, ${ago(when)}` : ""}`));
+    return h("li", {}, h("span", {}, one.changes.map(changeInWords).join("; ") || "cluster created"), h("span", { class: "soft", title: when ? moment(when) : "" }, `${OUTCOMES[one.outcome] ?? one.outcome}${took}${when ? `, ${ago(when)}` : ""}`));
   });
   return h("section", {}, h("h2", {}, "History"), h("ol", { class: "history" }, rows));
 }
