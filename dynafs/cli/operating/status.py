@@ -85,7 +85,8 @@ def _print_probe(found: ProbeReport) -> None:
 def _print_verdict(found: ClusterStatus | ProbeReport) -> None:
     colour = VERDICTS.get(found.verdict, BROKEN)[0]
     if colour == "green" and isinstance(found, ClusterStatus) and not (found.survives and found.survives.disks):
-        colour = "yellow"
+        # Green would promise too much, and yellow is for problems.
+        colour = "cyan"
     out.print(marked(colour, found.verdict), f" {found.summary}", sep=":", soft_wrap=True)
     _print_some("  - ", [one.text for one in found.problems])
 
