@@ -88,12 +88,8 @@ async def serve(
         await starting
         if on_started is not None:
             waits.append(asyncio.create_task(_finish_start(node, on_started)))
-        if alongside is not None:
-            waits.append(supervised("work for the machine", lambda: alongside(node.services)))
-        if importer is not None:
-            waits.append(supervised("import", lambda: importer(node.services)))
-        if watch is not None:
-            waits.append(supervised("watch of the event loop", lambda: watch(node.services)))
+        lasting = {"work for the machine": alongside, "import": importer, "watch of the event loop": watch}
+        waits += [supervised(name, partial(work, node.services)) for name, work in lasting.items() if work is not None]
         waits.append(asyncio.create_task(report_rest(node.store.is_resting)))
         tame_garbage_collector()
         certificate = node.http.certificate

@@ -8,7 +8,8 @@ from dynafs.minio_volume.packed import Cursor
 BLOCK_SIZE_BYTES_MAX = 4 << 20
 _HEADER_SIZE_BYTES = 4
 _CHECKSUM_SIZE_BYTES = 4
-_COMPRESSED, _PLAIN, _FIRST_SKIPPED = 0, 1, 0x80
+_COMPRESSED, _PLAIN = range(2)
+_FIRST_SKIPPED = 0x80
 _LITERAL, _SHORT_COPY, _COPY = range(3)
 #: A literal's tag holds lengths below this; otherwise it says how many bytes do.
 _LONG_LITERAL = 60

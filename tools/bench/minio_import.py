@@ -10,6 +10,7 @@ Both read files that are in the page cache.
 import argparse
 import random
 import re
+import shutil
 import subprocess
 import tempfile
 import time
@@ -23,9 +24,11 @@ from tools.stress.migration.source import ROOT_PASSWORD, ROOT_USER
 
 LARGE_SIZE_BYTES = 64 * MIB
 FOLDER_OBJECTS = 1000
+#: Further objects are copies of the first folder, which takes a tenth of the time.
+UPLOADS_MAX = 2000
 
 
-def fill(minio: Server, count: int, size_bytes: int) -> None:
+def fill(minio: Server, drive: Path, count: int, size_bytes: int) -> None:
     """Store objects with random bytes."""
     minio.s3.create_bucket(Bucket="bench")
 
@@ -34,7 +37,9 @@ def fill(minio: Server, count: int, size_bytes: int) -> None:
         minio.s3.put_object(Bucket="bench", Key=f"{number // FOLDER_OBJECTS}/{number}", Body=body)
 
     with ThreadPoolExecutor(4) as pool:
-        list(pool.map(put, range(count)))
+        list(pool.map(put, range(min(count, UPLOADS_MAX))))
+    for folder in range(UPLOADS_MAX // FOLDER_OBJECTS, count // FOLDER_OBJECTS):
+        shutil.copytree(drive / "bench/0", drive / f"bench/{folder}")
 
 
 def mirror_s(work: Path, source: Server, target: Server) -> float:
@@ -53,7 +58,7 @@ def measure(work: Path, count: int, size_bytes: int, *, with_mirror: bool) -> st
     drive = str(work / "drive")
     mirrored = "-"
     with minio_on(conda_program("minio", "minio-server"), work, drive) as minio:
-        fill(minio, count, size_bytes)
+        fill(minio, Path(drive), count, size_bytes)
         if with_mirror:
             with dynafs_on(work, str(work / "mirrored")) as target:
                 mirrored = f"{mirror_s(work, minio, target):.1f}"
@@ -61,14 +66,15 @@ def measure(work: Path, count: int, size_bytes: int, *, with_mirror: bool) -> st
     with dynafs_on(work, drive) as dynafs:
         imported_s = time.monotonic() - began_s
         (peak_kib,) = re.findall(r"VmHWM:\s+(\d+)", Path(f"/proc/{dynafs.process.pid}/status").read_text())
-        assert f"{count:,} version" in dynafs.log.read_text()
+        listed = dynafs.s3.get_paginator("list_objects_v2").paginate(Bucket="bench").search("KeyCount")
+        assert sum(listed) == count
     return f"| {count:,} of {size_bytes // KIB:,} KiB | {imported_s:.1f} | {mirrored} | {int(peak_kib) // KIB} |"
 
 
 def main() -> None:
     """Measure, and print the table."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--objects", type=int, default=20_000, help="small objects; default: 20000")
+    parser.add_argument("--objects", type=int, default=20_000, help="small ones, in whole thousands; default: 20000")
     parser.add_argument("--gib", type=int, default=2, help="of large objects; default: 2")
     parser.add_argument("--no-mirror", action="store_true", help="measure only the import")
     chosen = parser.parse_args()

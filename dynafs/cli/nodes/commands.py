@@ -185,10 +185,8 @@ def serve(
     keeps two replicas on two disks, and three on more.
     """
     with loading_modules():
-        from dynafs.cli.nodes.imported import GivenDirectories, resuming_import  # noqa: PLC0415
-        from dynafs.cli.nodes.machine.directories import is_machine  # noqa: PLC0415
-        from dynafs.cli.nodes.machine.serving import run_machine  # noqa: PLC0415
-        from dynafs.cli.nodes.serving import run_launch  # noqa: PLC0415
+        from dynafs.cli.nodes.imported import GivenDirectories  # noqa: PLC0415
+        from dynafs.cli.nodes.machine.serving import run_nodes  # noqa: PLC0415
         from dynafs.cli.nodes.start_check import run_check  # noqa: PLC0415
 
     found = GivenDirectories(data or _directories(context, config))
@@ -213,11 +211,7 @@ def serve(
     elif as_json:
         fail("dynafs serve has no option --json without --check; log.format sets the format of the log", EXIT_USAGE)
     else:
-        with resuming_import(found):
-            if is_machine(data, nodes_per_disk):
-                run_machine(launch, data, nodes_per_disk, found.calls)
-            else:
-                run_launch(launch)
+        run_nodes(launch, found, nodes_per_disk)
 
 
 @config_app.command("check")

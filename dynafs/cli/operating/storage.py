@@ -128,12 +128,16 @@ def _confirm_loss(*, is_confirmed: bool) -> None:
         confirm("Give up every object of this node?")
 
 
+def _store_path(text: str) -> Path:
+    return store_in(user_path(text))
+
+
 @storage_app.command()
 def export(
     directories: Annotated[
         list[Path],
         typer.Argument(
-            metavar="DATA_DIR...", parser=user_path, help="Data directories of stopped nodes of one cluster."
+            metavar="DATA_DIR...", parser=_store_path, help="Data directories of stopped nodes of one cluster."
         ),
     ],
     to: Annotated[Path, typer.Option("--to", metavar="FOLDER", parser=user_path, help="A new or empty folder.")],
@@ -167,7 +171,6 @@ def export(
     from dynafs.admin.export.run import export_files  # noqa: PLC0415
     from dynafs.admin.export.target import REPORT_FILE  # noqa: PLC0415
 
-    directories = [store_in(one) for one in directories]
     counts = Counter[str]()
     size_bytes = 0
     try:

@@ -18,7 +18,7 @@ CODED = ring_of("abc bcd", "aabbcc bbccdd", code="4+2")
 BASE = stable(RING)
 FLAGS = (
     *("has_raised_n", "has_history", "has_policies", "has_used_code"),
-    *("has_wire_6", "has_wire_7", "has_wire_8", "has_wire_10", "has_wire_12"),
+    *("has_wire_6", "has_wire_7", "has_wire_8", "has_wire_10"),
 )
 OTHER_LAYOUTS = [
     CODED,
@@ -175,3 +175,7 @@ def test_marks_of_a_state_with_every_feature_are_those_of_release_1_0():
         **dict.fromkeys(FLAGS, True),
     )
     assert (mark_of(state).hex(), layout_of(state).hex()) == ("520f6bea328b8c22", "4534db126d7b43b3")
+
+
+def test_flag_of_wire_12_gives_another_mark():
+    assert mark_of(BASE.with_wire_12()) != mark_of(BASE.with_wire_10())

@@ -57,9 +57,10 @@ def _listed(s3: Any, bucket: str, listed: Mapping[str, Any]) -> dict[str, Any]:
 
 def _read(s3: Any, name: Mapping[str, str]) -> dict[str, Any] | str:
     try:
-        response = s3.get_object(**name, ChecksumMode="ENABLED")
+        response = s3.get_object(**name)
     except ClientError as error:
         return str(error.response["Error"]["Code"])
+    response |= s3.head_object(**name, ChecksumMode="ENABLED")
     is_multipart = "-" in response["ETag"] and not response["ETag"].endswith('-1"')
     return {
         "sha256": hashlib.sha256(response["Body"].read()).hexdigest(),

@@ -6,6 +6,7 @@ import signal
 import subprocess
 import sys
 import time
+from base64 import b64encode
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -37,9 +38,21 @@ class ServerEnded(Exception):
 
 def client(url: str, key_id: str, secret: str, authority: str | None = None) -> Any:
     """Return a client that never retries; without a secret, it does not sign."""
-    config = Config(signature_version="s3v4" if secret else UNSIGNED, retries={"total_max_attempts": 1})
+    # The oldest MinIO fails boto3's validation of some checksums. Callers compare contents and checksums themselves.
+    config = Config(
+        signature_version="s3v4" if secret else UNSIGNED,
+        retries={"total_max_attempts": 1},
+        response_checksum_validation="when_required",
+    )
     credentials = {"aws_access_key_id": key_id, "aws_secret_access_key": secret}
     return boto3.client("s3", "us-east-1", endpoint_url=url, config=config, verify=authority, **credentials)
+
+
+def _add_md5(request: Any, **_: object) -> None:
+    """Older releases of MinIO need this header for documents and locked objects, and boto3 no longer sends it."""
+    if request.method == "PUT" and ("?" in request.url or "/locked/" in request.url) and "uploadId" not in request.url:
+        body = request.data if isinstance(request.data, bytes) else request.data.getvalue()
+        request.headers["Content-MD5"] = b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
 
 
 class Server:
@@ -50,6 +63,7 @@ class Server:
         self.url = f"http://127.0.0.1:{port}"
         self.log = work / f"server-{port}.log"
         self.s3 = client(self.url, ROOT_USER, ROOT_PASSWORD)
+        self.s3.meta.events.register("before-sign.s3", _add_md5)
         environment = {"PATH": os.environ["PATH"], "HOME": str(work), **ROOT, **variables}
         with self.log.open("wb") as log:
             words = [*command, "--address", f"127.0.0.1:{port}"]

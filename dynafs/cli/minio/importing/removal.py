@@ -1,6 +1,7 @@
 """Verifies an import once more through a running node, and removes MinIO's files."""
 
 import asyncio
+import os
 import shutil
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
@@ -14,6 +15,7 @@ from dynafs.cli.minio.importing.survey import EMPTY_FINGERPRINT, PlannedObject, 
 from dynafs.cli.minio.importing.versions import PlannedVersion, subject_of
 from dynafs.client import DynafsClient
 from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.config.path_checks import lexists
 from dynafs.core.causality.stamp import COUNTER_BITS
 from dynafs.core.files import FileName
 from dynafs.errors import NotFound, ServerRefused
@@ -116,8 +118,8 @@ def begin_removal(stores: Sequence[Path], state: ImportState, survey: Survey) ->
 def remove_files(stores: Sequence[Path], state: ImportState) -> None:
     """Remove the folders that `begin_removal` has recorded. Raises OSError."""
     for path in (drive / name for name in state.removing for drive in state.paths):
-        if path.is_symlink():
+        if os.path.islink(path):  # noqa: PTH114
             path.unlink()
-        elif path.exists():
+        elif lexists(path):
             shutil.rmtree(path)
     write_state(stores, state, removing=[], folders=[name for name in state.folders if name not in state.removing])

@@ -20,6 +20,7 @@ from dynafs.cli.nodes.machine.disks import DiskCalls, devices_of
 from dynafs.cli.nodes.provisioning import ID_VARIABLE
 from dynafs.cli.nodes.shared_disks import high_marks
 from dynafs.config.imported_store import STORE_FOLDER
+from dynafs.config.path_checks import exists
 from dynafs.core.ring.survival import domains_of
 from dynafs.errors import DynafsError
 from dynafs.local.storage.first_start import check_first_start, was_used
@@ -73,7 +74,7 @@ class OldVolume:
 
     def room(self, found: Translation) -> Room:
         """Return the room that the store will have. Raises OSError."""
-        existing = [next(one for one in (path, *path.absolute().parents) if one.exists()) for path in self.stores]
+        existing = [next(one for one in (path, *path.absolute().parents) if exists(one)) for path in self.stores]
         disks = domains_of({str(store): devices_of(one) for store, one in zip(self.stores, existing, strict=True)})
         copies = min(len(set(disks.values())), DEFAULT_MAX)
         hard_mark = high_marks(self.stores[0])["hard_mark"]

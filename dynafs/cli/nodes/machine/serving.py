@@ -6,20 +6,30 @@ from functools import partial
 from pathlib import Path
 
 from dynafs.cli.nodes.errors import message_with_advice
+from dynafs.cli.nodes.imported import GivenDirectories, resuming_import
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.login import greeting, login_command
 from dynafs.cli.nodes.machine.copies import survival_of
-from dynafs.cli.nodes.machine.directories import Directories
+from dynafs.cli.nodes.machine.directories import Directories, is_machine
 from dynafs.cli.nodes.machine.disks import DiskCalls
 from dynafs.cli.nodes.machine.supervisor import Supervisor
 from dynafs.cli.nodes.memory import warn_of_memory_limit
 from dynafs.cli.nodes.own_ports import taken_ports
-from dynafs.cli.nodes.serving import tell_terminal
+from dynafs.cli.nodes.serving import run_launch, tell_terminal
 from dynafs.cli.output import EXIT_USAGE, fail, human_size
 from dynafs.config.endpoint import endpoint_of
 from dynafs.errors import ConfigError, DynafsError
 from dynafs.local.observe.events import configure_logs, get_logger
 from dynafs.local.observe.lossy_stream import ignore_stderr_failures
+
+
+def run_nodes(launch: Launch, given: GivenDirectories, nodes_per_disk: int) -> None:
+    """Run a machine or a single node until it is stopped."""
+    with resuming_import(given):
+        if is_machine(given.stores, nodes_per_disk):
+            run_machine(launch, given.stores, nodes_per_disk, given.calls)
+        else:
+            run_launch(launch)
 
 
 def run_machine(launch: Launch, paths: Sequence[Path], nodes_per_disk: int, calls: DiskCalls | None = None) -> None:
