@@ -36,7 +36,7 @@ class VersionListingOperations:
                 **query.heading(call.bucket, is_truncated=page.after is not None),
                 "KeyMarker": query.encode(key_marker),
                 "VersionIdMarker": id_marker,
-                **await self._next_markers(call.bucket, query, page.after),
+                **await self._next_markers(call.bucket, query, page),
                 "Version": await self._elements(call, query, page.versions),
                 "CommonPrefixes": [{"Prefix": query.encode(prefix)} for prefix in page.prefixes],
             },
@@ -54,13 +54,16 @@ class VersionListingOperations:
             return VersionListing([], [], None)
         return await services.history.list_versions(bucket, query.prefix, query.delimiter, after, query.keys_max)
 
-    async def _next_markers(self, bucket: str, query: ListingQuery, after: Position | None) -> dict[str, str]:
+    async def _next_markers(self, bucket: str, query: ListingQuery, page: VersionListing) -> dict[str, str]:
         """A null version is marked by its internal id, which still is a position after the client has deleted it."""
-        if after is None:
+        if (after := page.after) is None:
             return {}
         # Never empty, even after a common prefix: some clients would send the marker of an earlier page again.
         has_id = after.version_id and await is_versioned(self._services, bucket)
         next_id = after.version_id if has_id else NULL_ID
+        for last in page.versions[-1:]:
+            if Position(last.path, last.version.version_id) == after and last.version.s3_id != NULL_ID:
+                next_id = last.version.s3_id or next_id
         return {"NextKeyMarker": query.encode(after.path), "NextVersionIdMarker": next_id}
 
     async def _elements(self, call: S3Call, query: ListingQuery, versions: list[ListedVersion]) -> Markup:

@@ -89,6 +89,7 @@ async def test_deletes_take_aliases_and_a_marker_shows_its_own(s3, bucket, file)
 
 
 async def test_listing_goes_on_behind_an_alias_even_if_its_version_is_gone(s3, bucket, file):
+    assert (await s3.list_object_versions(Bucket=bucket, MaxKeys=2))["NextVersionIdMarker"] == MARKER
     await s3.delete_object(**file, VersionId=MARKER)
     page = await s3.list_object_versions(Bucket=bucket, KeyMarker="k", VersionIdMarker=MARKER)
     assert [one["VersionId"] for one in page["Versions"]] == ["null", OLD]
