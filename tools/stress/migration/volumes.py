@@ -112,7 +112,8 @@ def problems_with(program: str, work: Path, case: Case) -> list[str]:
     drives, expected = filled(program, work, case)
     before = files_of_minio(work / "volume")
     with dynafs_on(work, *drives) as dynafs:
-        problems = differences(expected, answers_of(dynafs.s3))
+        problems = differences(expected, _as_shown(answers_of(dynafs.s3), expected))
+    before = {path: facts for path, facts in before.items() if not Path(path, STORE_FOLDER).exists()}  # an empty drive
     if files_of_minio(work / "volume") != before:
         problems.append("MinIO's files have changed")
     with minio_on(program, work, *drives, **case.variables) as minio:
@@ -120,7 +121,17 @@ def problems_with(program: str, work: Path, case: Case) -> list[str]:
         if case.after_answers is _unharmed:
             problems += [f"MinIO, again: {one}" for one in differences(expected, answers_of(minio.s3))]
     with dynafs_on(work, *drives) as dynafs:
-        return problems + [f"after MinIO's start: {one}" for one in differences(expected, answers_of(dynafs.s3))]
+        found = _as_shown(answers_of(dynafs.s3), expected)
+    return problems + [f"after MinIO's start: {one}" for one in differences(expected, found)]
+
+
+def _as_shown(ours: Answers, minios: Answers) -> Answers:
+    """The oldest MinIO stores the checksum of a multipart upload, but does not show it."""
+    name, field = "plain/parts/sums.bin", "ChecksumSHA256"
+    for way in ("by id", "by key"):
+        if field not in minios[name][0][way]:
+            del ours[name][0][way][field]
+    return ours
 
 
 def _permission_failures(program: str, work: Path) -> int:
