@@ -15,6 +15,10 @@ from dynafs.minio_volume.s2 import decompressed
 T = TypeVar("T")
 
 
+class OnlyEtagDiffers(Unreadable):
+    """Either intact shards of other contents have taken the place of a version's own, or its ETag is random."""
+
+
 class _Digests:
     """The MD5s of consecutive parts."""
 
@@ -61,9 +65,12 @@ def contents_of(version: StoredVersion, care: Care) -> Generator[bytes, None, No
         yield piece
     if left_bytes:
         raise Unreadable("its contents are shorter than its metadata says")
-    is_verified = digests.etag(is_multipart=is_multipart) == version.etag or stored.is_confirmed
-    if version.has_digest and not is_verified:
+    if not version.has_digest or digests.etag(is_multipart=is_multipart) == version.etag:
+        return
+    if not stored.is_confirmed:
         raise Unreadable("its contents do not match its ETag")
+    if not version.is_etag_random:
+        raise OnlyEtagDiffers("its contents match MinIO's hashes, but not its ETag")
 
 
 def read_with(version: StoredVersion, consume: Callable[[Iterable[bytes]], T]) -> T:

@@ -37,20 +37,20 @@ class Layout(NamedTuple):
     name: str
     sets: list[ErasureSet]
     pool_count: int
-    unusable: list[str]
+    unusable: dict[Path, str]
 
 
 def layout_of(drives: Sequence[Path]) -> Layout:
     """Return the layout. Raises Unreadable if no drive is usable, or if the drives do not belong together."""
     formats: dict[Path, _Format] = {}
-    unusable = []
+    unusable = {}
     for drive in drives:
         try:
             formats[drive] = _format_in(drive)
         except (OSError, Unreadable) as error:
-            unusable.append(reason_of(error))
+            unusable[drive] = reason_of(error)
     if not formats:
-        raise Unreadable("; ".join(unusable))
+        raise Unreadable("; ".join(unusable.values()))
     first, *others = formats
     for other in others:
         if formats[other].id != formats[first].id or FS in (formats[first].format, formats[other].format):

@@ -20,8 +20,7 @@ class Care(Enum):
 
     NONE: only the shards that are needed.
     REPAIR: all shards. Where parity shows damage, their hashes find the intact ones.
-    HASHES: the hash of every shard is checked. This alone verifies a version whose ETag is random, as it is under
-        MinIO's --no-compat.
+    HASHES: the hash of every shard is checked.
     """
 
     NONE = auto()
@@ -65,6 +64,8 @@ class StoredVersion(NamedTuple):
     stored: None for a delete marker.
     obstacle: why it cannot be read; empty if nothing is known against that.
     has_digest: whether its contents can be verified.
+    is_etag_random: whether its ETag may be no MD5, as under MinIO's --no-compat. The hashes of its shards then verify
+        it, although they do not show that a shard belongs to this version.
     """
 
     id: str
@@ -76,6 +77,7 @@ class StoredVersion(NamedTuple):
     checksum: Checksum | None = None
     obstacle: str = ""
     has_digest: bool = True
+    is_etag_random: bool = False
 
     @property
     def is_marker(self) -> bool:

@@ -10,7 +10,7 @@ import msgspec
 
 from dynafs.minio_volume.agreement import majority_of
 from dynafs.minio_volume.contents import read_whole
-from dynafs.minio_volume.drives import FS, ErasureSet, layout_of
+from dynafs.minio_volume.drives import FORMAT_FILE, FS, ErasureSet, layout_of
 from dynafs.minio_volume.fs_tree import FsTree
 from dynafs.minio_volume.model import SYSTEM, Entry, Unreadable, reason_of
 from dynafs.minio_volume.xl_tree import XlTree
@@ -50,6 +50,9 @@ class Volume:
         for drives in self.layout.sets:
             if (missing := drives.count(None)) >= majority_of(len(drives)):
                 yield f"{missing} of the {len(drives)} drives of an erasure set are missing"
+        used = [reason for drive, reason in self.layout.unusable.items() if os.path.lexists(drive / SYSTEM)]
+        if len(used) > sum(drives.count(None) for drives in self.layout.sets):
+            yield f"no erasure set lacks a drive, but {used[0]}"
         try:
             data = self.system_file("pool.bin")
             pools = msgspec.msgpack.decode(data[HEADER_SIZE_BYTES:], type=_Pools).pools if data else None
@@ -82,7 +85,7 @@ class Volume:
                 if version.size_bytes > SYSTEM_FILE_SIZE_BYTES_MAX:
                     raise Unreadable(f"{entry.path} is larger than {SYSTEM_FILE_SIZE_BYTES_MAX >> 20} MiB")
                 try:
-                    data = read_whole(version)
+                    data = read_whole(version._replace(is_etag_random=True))
                 except Unreadable as error:
                     raise Unreadable(f"{entry.path}: {error}") from None
                 yield entry.path.removeprefix(top).removeprefix("/"), data
@@ -108,12 +111,13 @@ def bucket_folders(drive: Path) -> set[str]:
 
 
 def traces_of_use(drive: Path) -> str:
-    """Return a text that changes when MinIO starts or writes on a drive, without a walk; empty without its folder.
+    """Return a text that changes when MinIO starts or writes on a drive, without a walk; empty without its format.
 
     It stages each write in tmp/, and moves what it deletes to a folder in there.
     """
     times = []
     with suppress(OSError):
+        (drive / FORMAT_FILE).stat()
         times.append((drive / SYSTEM).stat().st_mtime_ns)
         times += [(drive / name).stat().st_mtime_ns for name in sorted(bucket_folders(drive))]
         staging = drive / SYSTEM / "tmp"

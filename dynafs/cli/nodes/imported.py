@@ -10,17 +10,18 @@ from functools import partial
 from pathlib import Path
 
 from dynafs.cli.minio.importing.job import POLL_S, ImportJob, wait_for_import
-from dynafs.cli.minio.importing.state import ImportState, read_state, traces_in, write_state
+from dynafs.cli.minio.importing.state import ImportState, begin_state, read_state, traces_in, write_state
 from dynafs.cli.nodes.errors import message_with_advice
 from dynafs.cli.nodes.machine.disks import DiskCalls
 from dynafs.cli.nodes.provisioning import Provisions
 from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.config.imported_store import STORE_FOLDER, is_imported, store_in
 from dynafs.config.problems import Problems
-from dynafs.errors import DynafsError
+from dynafs.errors import DynafsError, StoreRefused
 from dynafs.local.observe.service_manager import is_supervised
 from dynafs.local.storage.directory import is_in_use
 from dynafs.local.storage.first_start import was_used
+from dynafs.minio_volume.model import SYSTEM
 from dynafs.services import Services
 
 #: Internal: the data directories with the state of an incomplete import. The node of the first carries it out.
@@ -33,6 +34,7 @@ class GivenDirectories:
     """The data directories that some --data stand for.
 
     imported: those of `stores` that have the state of an import.
+    stateless: those that should have it too, but were missing or not yet created when it was written.
     calls: knows the disks that hang, so that the machine does not wait for them again.
     """
 
@@ -44,6 +46,8 @@ class GivenDirectories:
             # A drive that was replaced, or is not mounted, is still known by the folder in it.
             self.stores = [path if self._ask(path, was_used) else path / STORE_FOLDER for path in given]
         self.imported = [store for path, store in zip(given, self.stores, strict=True) if self._ask(path, _is_import)]
+        folders = [store for store in self.stores if store.name == STORE_FOLDER and store not in self.imported]
+        self.stateless = [store for store in folders if self._ask(store.parent, _is_in_service)]
 
     def _ask(self, path: Path, question: Callable[[Path], bool]) -> bool:
         with suppress(DynafsError, OSError):
@@ -59,14 +63,23 @@ def _is_import(path: Path) -> bool:
     return is_imported(path if was_used(path) else store_in(path))
 
 
+def _is_in_service(drive: Path) -> bool:
+    """An empty mount point must stay empty."""
+    return any(os.path.lexists(drive / name) for name in (STORE_FOLDER, SYSTEM))
+
+
 def present_state(found: GivenDirectories) -> ImportState | None:
     """Return the state of the import as this start finds it, None for other stores. Raises StoreRefused, OSError."""
     imported = found.imported
     if (state := read_state(imported)) is None or any(map(is_in_use, imported)):
         return None
+    if found.stateless:
+        with suppress(OSError):  # a machine runs without a failing disk
+            state = begin_state([*imported, *found.stateless], state)
+            imported += found.stateless
     # The volume has other paths on its host than in a container.
     drives = [str(store.absolute().parent) for store in found.stores] if state.is_in_place else state.drives
-    paths = [store.absolute().parent for store in imported] if state.is_in_place and not state.removing else []
+    paths = [store.absolute().parent for store in imported] if state.is_in_place else state.paths
     is_due = state.phase == "complete" and not set(traces_in(paths)).issubset(state.traces)
     if is_due or state.refusal:
         return write_state(imported, state, phase="checking" if is_due else state.phase, drives=drives, refusal=[])
@@ -95,11 +108,13 @@ def resuming_import(found: GivenDirectories) -> Iterator[None]:
         fail(state.refusal[0], EXIT_USAGE, state.refusal[1:])
 
 
-def importer_of(data: Path | None) -> Callable[[Services], Awaitable[None]] | None:
+def importer_of(data: Path) -> Callable[[Services], Awaitable[None]] | None:
     """Return a node's part in an incomplete import, None if there is none. Raises StoreRefused."""
     stores = [Path(one) for one in json.loads(os.environ.get(STORES_VARIABLE, "[]"))]
-    if data is None or (state := read_state(stores)) is None or state.phase == "complete":
+    if (state := read_state(stores or ([] if is_supervised() else [data]))) is None or state.phase == "complete":
         return None
+    if not stores:
+        raise StoreRefused(f"the import into {data} is not complete; `dynafs serve --data {data}` resumes it")
     return partial(_lead, stores) if data.absolute() == stores[0] else partial(_follow, stores)
 
 

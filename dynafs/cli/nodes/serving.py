@@ -127,7 +127,7 @@ async def _serve(settings: Settings, launch: Launch) -> bool:
         watch=watch,
         origins=origins,
         is_provisioning=managed is not None and _is_provisioning(managed),
-        importer=importer_of(launch.data),
+        importer=importer_of(launch.data or Path(settings.node.data_dir)),
     )
 
 

@@ -103,6 +103,7 @@ class Router:
             isinstance(request, FastRequest)
             and place
             and not is_limited
+            and not self._services.status.is_importing
             and (caller.is_known or request.method != "PUT")
         ):
             action = place.operations[request.method].route.action
@@ -123,8 +124,7 @@ class Router:
         if place is None or operation is None:
             return await _without_route(access, place, request.method, path)
         route = operation.route
-        # Logging in to the console needs no permission, and lets an operator watch the import.
-        if self._services.status.is_importing and request.method not in ("GET", "HEAD") and route.action != Action.OPEN:
+        if self._services.status.is_importing and not _serves_during_import(route):
             raise ImportUnderWay(self._services.status.import_progress)
         rest = path[place.fixed_size :]
         request.kind = OBJECTS if route.path == _OBJECT_PATH else route.path
@@ -197,6 +197,12 @@ def _version_in(query: str) -> Facts:
     """Return the version that a query names. The handler finds and confirms the one of a point in time."""
     fields = dict(query_pairs(query))
     return {VERSION_ID: None if "at" in fields else present(fields.get("version_id"))}
+
+
+def _serves_during_import(route: AnyRoute) -> bool:
+    """An operator may log in and watch, but no client may take half of the objects for all."""
+    is_reading = route.method in ("GET", "HEAD")
+    return route.action == Action.OPEN or (is_reading and route.action.target not in ("file", "listing"))
 
 
 async def _without_route(access: Access, place: _Place | None, method: str, path: str) -> web.StreamResponse:

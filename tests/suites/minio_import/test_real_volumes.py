@@ -1,15 +1,20 @@
 """The import of volumes that the real MinIO has written. `tools/dev stress minio` has more layouts and releases."""
 
+import shutil
+import subprocess
 import time
 from base64 import b64encode
+from datetime import UTC, datetime
 
 import pytest
 from botocore.exceptions import ClientError
 
 from dynafs.cli.minio.importing.report import SKIP_VARIABLE
+from dynafs.cli.minio.importing.state import ImportState, begin_state
+from dynafs.cli.minio.importing.versions import RANDOM_VARIABLE
 from tests.support.minio_volumes import copied_volume, flip, minio_program
 from tools.stress.migration.answers import answers_of, differences
-from tools.stress.migration.servers import ServerEnded, dynafs_on, files_of_minio, minio_on
+from tools.stress.migration.servers import DYNAFS, ServerEnded, dynafs_on, files_of_minio, minio_on
 
 pytestmark = pytest.mark.xdist_group("minio-volumes")
 SKIP = {SKIP_VARIABLE: "true"}
@@ -93,3 +98,48 @@ def test_random_etags_are_kept_and_the_hashes_of_the_blocks_verify_the_contents(
     with dynafs_on(tmp_path, str(drive), **SKIP) as dynafs:
         found = dynafs.s3.get_object(Bucket="docs", Key="a")
         assert (found["ETag"], found["Body"].read()) == (etags[0], bytes(200_000))
+
+
+def test_swapped_files_are_refused_although_their_hashes_match(tmp_path):
+    drive = tmp_path / "drive"
+    with minio_on(minio_program(), tmp_path, str(drive)) as minio:
+        minio.s3.create_bucket(Bucket="docs")
+        for key in ("a", "b"):
+            minio.s3.put_object(Bucket="docs", Key=key, Body=key.encode() * 200_000)
+    shutil.copy(*(next((drive / "docs" / key).glob("*/part.1")) for key in ("a", "b")))
+    assert "docs/b: its contents match MinIO's hashes, but not its ETag" in refusal(tmp_path, drive)
+    with dynafs_on(tmp_path, str(drive), **{RANDOM_VARIABLE: "true"}) as dynafs:
+        assert dynafs.s3.get_object(Bucket="docs", Key="b")["Body"].read() == b"a" * 200_000
+
+
+def test_point_in_time_before_the_import_has_the_objects_of_that_time(tmp_path):
+    drive = tmp_path / "drive"
+    with minio_on(minio_program(), tmp_path, str(drive)) as minio:
+        minio.s3.create_bucket(Bucket="docs", ObjectLockEnabledForBucket=True)
+        minio.s3.put_object(Bucket="docs", Key="earlier")
+        then = datetime.now(UTC).isoformat()
+        time.sleep(0.01)
+        minio.s3.put_object(Bucket="docs", Key="later")
+    with dynafs_on(tmp_path, str(drive)):
+        words = [*DYNAFS, "--data", drive, "ls", "docs", "--at", then]
+        done = subprocess.run(words, capture_output=True, text=True, check=True)
+    assert ("earlier" in done.stdout, "later" in done.stdout, len(done.stderr.splitlines())) == (True, False, 1)
+
+
+def test_drive_without_a_place_is_neither_imported_nor_removed(tmp_path_factory, tmp_path):
+    drives = copied_volume(tmp_path_factory, "two drives", tmp_path)[0]
+    other = shutil.copytree(drives[0], drives[0].with_name("other"))
+    (other / ".minio.sys/format.json").write_text("{")
+    assert "no erasure set lacks a drive" in refusal(tmp_path, *drives, other)
+    shutil.rmtree(other / ".minio.sys")
+    with dynafs_on(tmp_path, *map(str, (*drives, other))):
+        words = [*DYNAFS, "minio", "remove", "--data", drives[0], "--yes"]
+        done = subprocess.run(words, capture_output=True, text=True, check=False)
+    assert (done.returncode, "has not read" in done.stderr, (other / "plain").exists()) == (1, True, True)
+
+
+def test_start_that_was_killed_between_two_drives_gives_each_the_state(tmp_path_factory, tmp_path):
+    drives = copied_volume(tmp_path_factory, "two drives", tmp_path)[0]
+    begin_state([drives[0] / ".dynafs"], ImportState(phase="importing", is_in_place=True))
+    with dynafs_on(tmp_path, *map(str, drives)):
+        assert subprocess.run([*DYNAFS, "--data", drives[1], "ls", "plain"], capture_output=True, check=True).stdout

@@ -11,8 +11,10 @@ import pytest
 from botocore.exceptions import ClientError
 
 from dynafs.cli.minio.importing.report import SKIP_VARIABLE
+from dynafs.cli.minio.importing.state import read_state, write_state
 from dynafs.config.endpoint import read_endpoint
 from tests.support.minio_volumes import flip
+from tests.support.ports import free_port
 from tools.stress.migration.old_formats import FsVolume
 from tools.stress.migration.servers import DYNAFS, ROOT, ServerEnded, client, dynafs_on, files_of_minio
 
@@ -166,10 +168,20 @@ def test_wrong_bytes_stop_the_import_which_resumes_once_they_are_repaired(volume
     flip(file, 2)
     os.utime(file, (1_600_000_000, 1_600_000_000))
     assert f"docs/{key}: its contents do not match its ETag" in refusal(volume)
-    assert "cannot be imported" in command("serve", "--data", volume.drive, "--port-offset", 90)[1]
     volume.copy_in(f"docs/{key}", ALL[key])
     with running(volume) as server:
         assert objects(server.s3) == ALL
+
+
+def test_no_other_command_serves_an_incomplete_import(volume, tmp_path):
+    flip(volume.drive / "docs/a.txt", 2)
+    refusal(volume)
+    ports = {f"DYNAFS_{part}_LISTEN": f"127.0.0.1:{free_port(also=[100])}" for part in ("NODE", "HTTP", "S3")}
+    assert "cannot be imported" in command("serve", "--data", volume.drive, **ports)[1]
+    config = tmp_path / "node.toml"
+    config.write_text(f'[node]\nname = "n1"\ndata_dir = "{volume.drive}/.dynafs"\n[cluster]\nn = 1')
+    secrets = {"DYNAFS_CLUSTER_SECRET": "s" * 40, "DYNAFS_HTTP_TOKEN": "t" * 40}
+    assert "is not complete" in command("serve", "--config", config, **secrets, **ports)[1]
 
 
 def test_incomplete_import_is_refused_once_minio_has_changed_the_volume(volume):
@@ -213,7 +225,8 @@ def test_during_the_import_health_checks_pass_and_clients_wait(volume):
             assert "dynafs is checking MinIO's volume" in command("--data", volume.drive, "status")[1]
             endpoint = read_endpoint(volume.drive / ".dynafs")
             login = {"Authorization": f"Bearer {endpoint.token({})}"}
-            assert status_of(f"{endpoint.url}/v1/files/docs/new", "PUT", **login) == 503
+            for method, path in (("PUT", "docs/new"), ("GET", "docs/large"), ("GET", "docs")):
+                assert status_of(f"{endpoint.url}/v1/files/{path}", method, **login) == 503
         finally:
             with held.open("wb") as pipe:
                 held.unlink()
@@ -257,6 +270,35 @@ def test_import_to_another_directory_leaves_the_drive_alone(volume, tmp_path):
     assert not (volume.drive / ".dynafs").exists()
     with dynafs_on(tmp_path, str(tmp_path / "new")) as server:
         assert objects(server.s3) == ALL
+    start_minio_once(volume)
+    volume.put("docs/later", b"only in MinIO")
+    assert "MinIO has changed" in command("minio", "import", volume.drive, "--to", tmp_path / "new")[1]
+
+
+def test_bucket_policy_gives_a_user_no_more_than_in_minio(volume):
+    grants = ({"AWS": ["reader"]}, "s3:PutObject"), ({"AWS": ["*"]}, "s3:GetObject")
+    statement = {"Effect": "Allow", "Resource": "arn:aws:s3:::docs/*"}
+    statements = [statement | {"Principal": principal, "Action": action} for principal, action in grants]
+    volume.write_json("buckets/docs/policy.json", {"Version": "2012-10-17", "Statement": statements})
+    with running(volume) as server:
+        assert status_of(f"{server.url}/docs/a.txt") == 200
+        with pytest.raises(ClientError, match="AccessDenied"):
+            client(server.url, "reader", "reader-secret").put_object(Bucket="docs", Key="new")
+    assert "that name users are left out" in report(volume)
+
+
+def test_interrupted_removal_goes_on_unless_minio_has_written_since(volume):
+    remove = ("minio", "remove", "--data", volume.drive)
+    store = [volume.drive / ".dynafs"]
+    with running(volume):
+        write_state(store, read_state(store), removing=[".minio.sys", "docs", "empty"])
+        volume.put("docs/unseen", b"only in MinIO")
+        assert "MinIO has changed" in command(*remove, "--yes")[1]
+        (volume.drive / ".minio.sys/format.json").unlink()
+    with running(volume):
+        assert command(*remove, answer="n\n")[0] != 0
+        assert command(*remove, "--yes")[0] == 0
+    assert [path.name for path in volume.drive.iterdir()] == [".dynafs"]
 
 
 def test_removal_verifies_allows_for_later_writes_and_asks(volume):

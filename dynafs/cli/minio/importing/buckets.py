@@ -1,5 +1,6 @@
 """Translates the stored settings of a bucket into a spec, with the parsers of the S3 API."""
 
+import json
 from collections.abc import Callable
 from functools import partial
 from typing import Any, NamedTuple
@@ -101,11 +102,24 @@ def _object_lock(document: bytes, _: Note) -> Fields:
 
 def _policy(bucket: str, document: bytes, note: Note) -> Fields:
     policy = parse_policy(document, bucket)
+    whole = json.loads(policy.text)
+    listed = whole["Statement"] if isinstance(whole["Statement"], list) else [whole["Statement"]]
+    public = [one for one in listed if _is_for_everyone(one.get("Principal"))]
+    if len(public) < len(listed):
+        note("the statements of its policy that name users are left out; MinIO applied it only to anonymous clients")
+        if not public:
+            return {}
+        policy = parse_policy(json.dumps(whole | {"Statement": public}, ensure_ascii=False), bucket)
     if policy.has_deny:
         note("its policy has a Deny, which now also binds clients with a key; in MinIO it bound only those without")
     if '"Condition"' in policy.text:
         note(f"its policy has a condition; compare it with {_DIFFERENCES}")
     return {"policy": policy.text}
+
+
+def _is_for_everyone(principal: dict[str, str | list[str]] | str | None) -> bool:
+    names = principal["AWS"] if isinstance(principal, dict) else principal
+    return "*" in (names if isinstance(names, list) else [names])
 
 
 def _lifecycle(document: bytes, note: Note) -> Fields:

@@ -11,7 +11,7 @@ from dynafs.cli.minio.importing.progress import Progress
 from dynafs.cli.minio.importing.report import ImportRefused, Report
 from dynafs.cli.minio.importing.room import ELSEWHERE
 from dynafs.cli.minio.importing.survey import PlannedObject
-from dynafs.cli.minio.importing.versions import MARKER, PlannedVersion, subject_of
+from dynafs.cli.minio.importing.versions import MARKER, RANDOM_VARIABLE, PlannedVersion, subject_of
 from dynafs.core.files import FileName, Version
 from dynafs.core.files.history.ids import NULL_ID
 from dynafs.core.files.history.origins import Origin
@@ -19,7 +19,7 @@ from dynafs.core.files.version import ETAG_DIGEST
 from dynafs.errors import DynafsError, NotFound, OutcomeUnknown, PreconditionFailed, StoreFull, WriteQuorumLost
 from dynafs.local.observe.events import get_logger
 from dynafs.minio_volume import Care, StoredVersion, Unreadable
-from dynafs.minio_volume.contents import contents_of, read_with
+from dynafs.minio_volume.contents import OnlyEtagDiffers, contents_of, read_with
 from dynafs.services import Services
 
 log = get_logger()
@@ -91,12 +91,13 @@ class ObjectCopier:
     async def _copy(self, planned: PlannedObject, present: list[Version]) -> list[tuple[StoredVersion, str]]:
         """Add the versions that are missing; return those that have failed, each with the reason."""
         name, versions = planned
-        ids = {one.s3_id or NULL_ID for one in present}
+        by_id = {one.s3_id or NULL_ID: one for one in present}
         newest = present[0].number if present else 0
         failed = []
         for version in (one for one in versions if not one.obstacle):
             self._progress.add(0, 1)
-            if version.source.id in ids:
+            if stored := by_id.get(version.source.id):
+                self._note_verification(name, version.source, stored)
                 self._progress.add(version.source.size_bytes)
             elif version.origin.number <= newest:
                 failed.append((version.source, await asyncio.to_thread(_why_left_out, version.source)))
@@ -117,6 +118,8 @@ class ObjectCopier:
         for care in Care:
             try:
                 await self._add_with(name, version, care)
+            except OnlyEtagDiffers as error:
+                reason = f"{error}; if MinIO ran with --no-compat, set {RANDOM_VARIABLE}=true"
             except Unreadable as error:
                 reason = str(error)
             else:
@@ -126,7 +129,7 @@ class ObjectCopier:
     async def _add_with(self, name: FileName, version: PlannedVersion, care: Care) -> None:
         """Raises Unreadable after the last piece of wrong contents, which keeps their upload from its commit."""
         source, origin, draft, _ = version
-        if care is Care.HASHES:
+        if care is Care.HASHES and source.is_etag_random:
             draft = replace(draft, metadata={**draft.metadata, ETAG_DIGEST: "none"})
         add = partial(self._services.imports.add, name, origin, draft)
         if source.size_bytes > WHOLE_SIZE_BYTES_MAX:
@@ -135,7 +138,10 @@ class ObjectCopier:
         else:
             await add(b"" if source.is_marker else await asyncio.to_thread(b"".join, contents_of(source, care)))
             self._progress.add(source.size_bytes)
-        if care is Care.HASHES:
+        self._note_verification(name, source, draft)
+
+    def _note_verification(self, name: FileName, source: StoredVersion, stored: Version) -> None:
+        if source.has_digest and stored.metadata.get(ETAG_DIGEST) == "none":
             self._report.note(subject_of(name, source), "its ETag is no MD5, so MinIO's hashes have verified it")
 
     async def _pieces(self, source: StoredVersion, care: Care) -> AsyncIterator[bytes]:
@@ -152,4 +158,4 @@ def _why_left_out(source: StoredVersion) -> str:
             read_with(source, lambda pieces: sum(map(len, pieces)))
     except Unreadable as error:
         return str(error)
-    return "it could not be read when later versions were imported"
+    return "it could not be read before later versions were imported; to have it, remove .dynafs and start again"

@@ -9,6 +9,8 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from dynafs import __version__
 from dynafs.api.spec import Spec
 from dynafs.cli.minio.importing.copying import ObjectCopier, patiently
@@ -20,6 +22,7 @@ from dynafs.cli.minio.importing.survey import PlannedObject, Survey
 from dynafs.cli.output import message_of
 from dynafs.core.access.key import ROOT_KEY
 from dynafs.core.files.bucket_fields import CREATED
+from dynafs.core.files.versioning import Versioning
 from dynafs.errors import DynafsError
 from dynafs.errors.counts import counted
 from dynafs.local.observe.events import get_logger
@@ -156,6 +159,9 @@ class ImportJob:
         for name, plan in survey.buckets.items():
             if plan.created_ms:
                 await patiently(partial(self._services.bucket_settings.change, name, CREATED, str(plan.created_ms)))
+        for name, since_ms in survey.versioned_since_ms.items():
+            # Otherwise `--at` would take all earlier history for lost.
+            await patiently(partial(self._services.versioning.change, name, partial(_enabled_since, since_ms)))
         await self._apply(Spec({name: plan.spec for name, plan in survey.buckets.items()}))
 
     async def _apply(self, spec: Spec) -> None:
@@ -187,6 +193,10 @@ class ImportJob:
             ]
             raise ImportRefused(what, ways_on)
         await self._save(phase="complete", traces=traces, ignored="" if found == state.fingerprint else found)
+
+
+def _enabled_since(since_ms: int, versioning: Versioning) -> Versioning:
+    return replace(versioning, enabled_ms=min(since_ms, versioning.enabled_ms))
 
 
 async def _objects_of(survey: Survey) -> AsyncIterator[PlannedObject]:

@@ -3,6 +3,7 @@
 import asyncio
 import os
 import shutil
+import time
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
@@ -22,6 +23,7 @@ from dynafs.errors import NotFound, ServerRefused
 from dynafs.errors.counts import counted
 from dynafs.minio_volume import Unreadable
 from dynafs.minio_volume.contents import read_with
+from dynafs.minio_volume.drives import FORMAT_FILE
 from dynafs.minio_volume.model import SYSTEM
 
 COMPARISONS_AT_ONCE = 8
@@ -43,6 +45,9 @@ class Verification:
             raise ImportRefused(f"the import has skipped {what}, which only MinIO's files have; {_STAY}")
         self._state = state
         self.survey = Survey(state.paths, "", Report())
+        for drive, reason in self.survey.unusable_drives.items():
+            if any(lexists(drive / name) for name in (SYSTEM, *self.survey.buckets)):
+                raise ImportRefused(f"the import has not read {drive}, since {reason}; move its folders away first")
         self.equal_count = self.absent_count = 0
         self.absent: list[str] = []
 
@@ -76,6 +81,8 @@ class Verification:
     ) -> None:
         subject = subject_of(name, version.source)
         if (entry := stored.get((version.origin.number >> COUNTER_BITS, version.draft.etag))) is None:
+            if version.draft.lock.outlasts(time.time_ns() // 1_000_000):
+                raise ImportRefused(printable(f"{subject} is missing, although no client could delete it; {_STAY}"))
             self._note_absent(subject)
             return
         if not entry.is_delete_marker:
@@ -84,7 +91,8 @@ class Verification:
                 async for piece in file.pieces():
                     ours.update(piece)
             try:
-                theirs = await asyncio.to_thread(read_with, version.source, _digest_of)
+                # The import has already decided whether its ETag must match.
+                theirs = await asyncio.to_thread(read_with, version.source._replace(is_etag_random=True), _digest_of)
             except Unreadable as error:
                 raise ImportRefused(printable(f"{subject} cannot be compared: {error}; {_STAY}")) from None
             if ours.digest() != theirs:
@@ -109,17 +117,19 @@ def _digest_of(pieces: Iterable[bytes]) -> bytes:
 
 
 def begin_removal(stores: Sequence[Path], state: ImportState, survey: Survey) -> ImportState:
-    """Record that the volume no longer counts, so that an interrupted removal is no change by MinIO. Raises OSError."""
-    buckets = [name for name in survey.buckets if name in state.folders]
-    # MinIO's own folder goes first: without it, nothing takes the rest for a volume.
-    return write_state(stores, state, removing=[SYSTEM, *buckets], fingerprint=EMPTY_FINGERPRINT)
+    """Record what is to be removed, so that an interrupted removal can go on. Raises OSError."""
+    return write_state(stores, state, removing=[SYSTEM, *(name for name in survey.buckets if name in state.folders)])
 
 
 def remove_files(stores: Sequence[Path], state: ImportState) -> None:
     """Remove the folders that `begin_removal` has recorded. Raises OSError."""
+    # Without this file, nothing takes the rest for a volume. If it is there again, MinIO has run since.
+    for drive in state.paths:
+        (drive / FORMAT_FILE).unlink(missing_ok=True)
     for path in (drive / name for name in state.removing for drive in state.paths):
         if os.path.islink(path):  # noqa: PTH114
             path.unlink()
         elif lexists(path):
             shutil.rmtree(path)
-    write_state(stores, state, removing=[], folders=[name for name in state.folders if name not in state.removing])
+    folders = [name for name in state.folders if name not in state.removing]
+    write_state(stores, state, removing=[], folders=folders, fingerprint=EMPTY_FINGERPRINT)

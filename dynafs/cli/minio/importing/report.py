@@ -21,6 +21,11 @@ class ImportRefused(StoreRefused):
         self.details = list(details)
 
 
+def is_on(variable: str) -> bool:
+    """Return whether an environment variable says yes."""
+    return os.environ.get(variable, "").lower() in ("true", "on", "yes", "1")
+
+
 def printable(text: str) -> str:
     """Return a text that stays on its line, whatever the names in it contain."""
     return text if text.isprintable() else repr(text)[1:-1]
@@ -34,7 +39,7 @@ class Report:
         self.refusals: list[str] = []
         self.refused_count = 0
         #: whether the operator has agreed to go without what is refused
-        self.is_skipping = os.environ.get(SKIP_VARIABLE, "").lower() in ("true", "on", "yes", "1")
+        self.is_skipping = is_on(SKIP_VARIABLE)
 
     def say(self, text: str) -> None:
         """Add a line."""

@@ -84,9 +84,9 @@ def write_state(stores: Sequence[Path], state: ImportState, **changes: object) -
     return state
 
 
-def begin_state(stores: Sequence[Path], state: ImportState) -> None:
-    """Create the data directories of a new import. Raises OSError."""
+def begin_state(stores: Sequence[Path], state: ImportState) -> ImportState:
+    """Create the data directories that are missing, and store the state in all. Raises OSError."""
     for store in stores:
         make_durably(store)
         make_durably((store / STATE_FILE).parent)
-    write_state(stores, state)
+    return write_state(stores, state)

@@ -15,7 +15,8 @@ from dynafs.cli.minio.importing.versions import PlannedVersion, plan_versions, s
 from dynafs.core.files import FileName
 from dynafs.errors import NameInvalid
 from dynafs.errors.counts import counted
-from dynafs.minio_volume import Entry, Unreadable, Volume
+from dynafs.minio_volume import Entry, StoredVersion, Unreadable, Volume
+from dynafs.minio_volume.model import NULL_ID
 from dynafs.minio_volume.settings import BucketSettings, access_settings, bucket_settings
 
 _FINGERPRINT_SIZE_BYTES = 8
@@ -48,6 +49,10 @@ class Survey:
             names = self._volume.buckets()
         except Unreadable as error:
             raise ImportRefused(f"MinIO's volume cannot be read: {error}") from None
+        self.unusable_drives = self._volume.layout.unusable
+        #: for each bucket, when it got its first version with an id, and its last null version
+        self._first_ids_ms: dict[str, int] = {}
+        self._last_nulls_ms: dict[str, int] = {}
         self._report = report
         self._digest = blake3()
         self.version_count = self.size_bytes = self.stray_count = 0
@@ -73,6 +78,11 @@ class Survey:
         versions = f"{counted(self.version_count, 'version')} of {human_size(self.size_bytes)}"
         return f"{counted(len(self.buckets), 'bucket')}, {versions}, {counted(len(self.keys), 'access key')}"
 
+    @property
+    def versioned_since_ms(self) -> dict[str, int]:
+        """For each bucket with version ids, the time from which on its versioning is known to have been enabled."""
+        return {name: max(first, self._last_nulls_ms.get(name, 0) + 1) for name, first in self._first_ids_ms.items()}
+
     def objects(self) -> Iterator[PlannedObject | None]:
         """Yield each object, and None for whatever else the walk meets, so that a caller can always pause."""
         for bucket, plan in self.buckets.items():
@@ -84,7 +94,7 @@ class Survey:
         report = self._report
         for subject, text in _ALWAYS_NOTED.items():
             report.note(subject, text)
-        for reason in volume.layout.unusable:
+        for reason in self.unusable_drives.values():
             report.note("a drive is left out", reason)
         for gap in volume.gaps():
             report.refuse("the objects on missing drives", f"{gap}; name all drives of the server")
@@ -132,9 +142,15 @@ class Survey:
                 continue
             if not one.source.has_digest:
                 report.note(str(name), "it has no checksum, so it is copied without verification")
-            self.version_count += 1
-            self.size_bytes += one.source.size_bytes
+            self._count(name.bucket, one.source)
         return PlannedObject(name, versions)
+
+    def _count(self, bucket: str, source: StoredVersion) -> None:
+        self.version_count += 1
+        self.size_bytes += source.size_bytes
+        times, pick = (self._last_nulls_ms, max) if source.id == NULL_ID else (self._first_ids_ms, min)
+        time_ms = max(source.modified_ns // 1_000_000, 1)
+        times[bucket] = pick(times.get(bucket, time_ms), time_ms)
 
     def _add_to_fingerprint(self, *values: object) -> None:
         self._digest.update(msgspec.json.encode(values, order="deterministic"))

@@ -1,5 +1,6 @@
 """Translates MinIO's versions into ours, with the parsers of the S3 API: they store what a PUT of them would."""
 
+import re
 from base64 import b64encode
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
@@ -7,6 +8,7 @@ from typing import NamedTuple
 from multidict import CIMultiDict
 
 from dynafs.cli.minio.importing.buckets import BucketPlan
+from dynafs.cli.minio.importing.report import is_on
 from dynafs.core.causality.stamp import hybrid_time
 from dynafs.core.files import FileName, Record, Version, VersionKind
 from dynafs.core.files.history.fields import History
@@ -23,6 +25,9 @@ from dynafs.http.s3.subresources.tags import given_field
 from dynafs.minio_volume import StoredVersion
 
 MARKER = Version(UNSTAMPED, VersionKind.TOMBSTONE)
+RANDOM_VARIABLE = "DYNAFS_MINIO_RANDOM_ETAGS"
+#: Recent releases take a UUID for a random ETag. Those of older ones, and of multipart uploads, look like any other.
+_UUID_ETAG = re.compile(r"[0-9a-f]{12}4[0-9a-f]{3}[89ab][0-9a-f]{15}(-1)?")
 
 
 class PlannedVersion(NamedTuple):
@@ -45,7 +50,9 @@ def subject_of(name: FileName, source: StoredVersion) -> str:
 def plan_versions(name: FileName, versions: Sequence[StoredVersion], bucket: BucketPlan) -> Iterator[PlannedVersion]:
     """Yield the versions of an object, oldest first."""
     number = 0
-    for source in versions:
+    are_random = is_on(RANDOM_VARIABLE)
+    for stored in versions:
+        source = stored._replace(is_etag_random=are_random or bool(_UUID_ETAG.fullmatch(stored.etag)))
         number = max(hybrid_time(max(source.modified_ns // 1_000_000, 1)), number + 1)
         origin = Origin(number, source.id)
         try:

@@ -4,7 +4,7 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -16,6 +16,9 @@ from dynafs.cli.terminal import out
 from dynafs.errors import ConfigError, DynafsError
 from dynafs.errors.counts import counted
 from dynafs.system import loading_modules
+
+if TYPE_CHECKING:
+    from dynafs.cli.minio.importing.removal import Verification
 
 
 @contextmanager
@@ -100,22 +103,28 @@ def remove_volume(connection: Connection, context: typer.Context, yes: YesOption
         if (state := read_state([data])) is None:
             fail(f"{data} was not imported from MinIO", EXIT_USAGE)
         stores, state = located(data, state)
-        if not state.removing:
-            if not (traces := traces_in(state.paths)):
-                out.say(f"{' '.join(state.drives)} has no files of MinIO")
-                return
+        verification = None
+        if traces := traces_in(state.paths):
             verification = Verification(state)
             connection.talk(verification.run)
-            out.say(f"{counted(verification.equal_count, 'version')} verified")
-            if verification.absent_count:
-                absent = counted(verification.absent_count, "item")
-                out.warn(f"the store no longer has {absent}; clients may have deleted or replaced them:", word="note")
-                for subject in verification.absent:
-                    out.say(f"  {subject}")
-            if not yes:
-                confirm(f"Permanently remove MinIO's files from {' '.join(state.drives)}?")
-            if traces_in(state.paths) != traces:
-                fail("MinIO is using the volume; stop it first", EXIT_REFUSED)
+            _show(verification)
+        elif not state.removing:
+            out.say(f"{' '.join(state.drives)} has no volume of MinIO")
+            return
+        if not yes:
+            confirm(f"Permanently remove MinIO's files from {' '.join(state.drives)}?")
+        if traces_in(state.paths) != traces:
+            fail("MinIO is using the volume; stop it first", EXIT_REFUSED)
+        if verification is not None:
             state = begin_removal(stores, state, verification.survey)
         remove_files(stores, state)
     out.say("MinIO's files are removed")
+
+
+def _show(verification: "Verification") -> None:
+    out.say(f"{counted(verification.equal_count, 'version')} verified")
+    if verification.absent_count:
+        absent = counted(verification.absent_count, "item")
+        out.warn(f"the store no longer has {absent}; clients may have deleted or replaced them:", word="note")
+        for subject in verification.absent:
+            out.say(f"  {subject}")
