@@ -40,6 +40,7 @@ REMOVALS = {
     "lost": Removal("--accept", warns=True),
     "space orphans": Removal("--free", warns=True),
     "encryption give-up": Removal("", warns=True),
+    "minio remove": Removal("", warns=True),
     "ring recover": Removal("", warns=True),
     "ring choose": Removal("", warns=True),
     "storage rebuild-index": Removal("--from-scratch", warns=True),
@@ -48,7 +49,7 @@ REMOVALS = {
 #: They have one of the `SAFEGUARDS`, but remove no objects, versions or events.
 KEEP_DATA = {
     "restore", "object-lock", "retention", "key revoke", "key import-minio", "oidc remove", "public close",
-    "ring commit", "ring cancel", "ring expel", "machine restart", "cluster restart",
+    "ring commit", "ring cancel", "ring expel", "machine restart", "cluster restart", "minio import",
 }  # fmt: skip
 SAFEGUARDS = {"--yes", "--dry-run", "--force", "--delete", "--prune", "--now"}
 FINAL = re.compile(r"permanently|cannot\s+be\s+undone|is\s+final")
