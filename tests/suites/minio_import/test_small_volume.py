@@ -129,6 +129,18 @@ def test_later_change_by_minio_is_refused_until_exactly_that_one_is_ignored(volu
     assert "MinIO has changed" in refusal(volume, **{name: value})
 
 
+def test_start_script_that_sets_the_same_policies_again_is_no_change(volume):
+    actions = ["s3:GetObject", "s3:GetObjectTagging"]
+    for _ in range(2):
+        statement = {"Effect": "Allow", "Action": actions, "Resource": ["arn:aws:s3:::docs/*"]}
+        volume.write_json("config/iam/policies/own/policy.json", {"Statement": [statement]})
+        volume.write_json("buckets/docs/policy.json", {"Statement": [statement | {"Principal": "*"}]})
+        start_minio_once(volume)
+        with running(volume) as server:
+            assert objects(server.s3) == ALL
+        actions.reverse()
+
+
 @pytest.mark.parametrize(
     ("file", "document", "words"),
     [

@@ -68,7 +68,7 @@ class ImportJob:
             await (self._import() if self._state.phase == "importing" else self._check())
         except (DynafsError, OSError) as error:
             lines = [message_of(error), *(error.details if isinstance(error, ImportRefused) else ())]
-            log.error("import.stopped", reason=" ".join(lines))  # noqa: TRY400
+            log.error("import.stopped", reason="\n".join(lines))  # noqa: TRY400
             with suppress(OSError):
                 await self._save(refusal=lines)
             return False

@@ -63,7 +63,7 @@ class Survey:
             report.refuse("all users", str(error))
             users = NO_USERS
         if users != NO_USERS:
-            self._add_to_fingerprint(users)
+            self._add_to_fingerprint(_unordered(msgspec.to_builtins(users)))
         self.keys = keys_of(users, root_user, report)
         self.buckets = {name: self._plan_bucket(name) for name in names}
 
@@ -114,7 +114,7 @@ class Survey:
             return UNKNOWN_BUCKET
         # A bucket without settings counts only with its objects: MinIO takes any folder for one.
         if documents := [one for field in BucketSettings.__struct_fields__[1:] if (one := getattr(settings, field))]:
-            self._add_to_fingerprint(name, documents)
+            self._add_to_fingerprint(name, [*map(_comparable, documents)])
         return plan_bucket(name, settings, self._report)
 
     def _plan_object(self, entry: Entry, bucket: BucketPlan) -> PlannedObject | None:
@@ -153,4 +153,24 @@ class Survey:
         times[bucket] = pick(times.get(bucket, time_ms), time_ms)
 
     def _add_to_fingerprint(self, *values: object) -> None:
-        self._digest.update(msgspec.json.encode(values, order="deterministic"))
+        self._digest.update(_encoded(values))
+
+
+def _comparable(document: bytes) -> object:
+    try:
+        return _unordered(msgspec.json.decode(document))
+    except (msgspec.DecodeError, UnicodeError, RecursionError):  # XML
+        return document
+
+
+def _unordered(value: object) -> object:
+    """Start scripts set the same policies at each start, and MinIO then stores their lists in another order."""
+    if isinstance(value, dict):
+        return {name: _unordered(one) for name, one in value.items()}
+    if isinstance(value, list | tuple):
+        return sorted(map(_unordered, value), key=_encoded)
+    return value
+
+
+def _encoded(value: object) -> bytes:
+    return msgspec.json.encode(value, order="deterministic")
