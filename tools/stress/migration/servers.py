@@ -21,7 +21,8 @@ from dynafs.config.imported_store import STORE_FOLDER
 from tests.support.ports import free_port
 from tools.stress.migration.source import ROOT_PASSWORD, ROOT_USER
 
-TIMEOUT_S = 600
+#: An import of any length logs its progress.
+SILENCE_S_MAX = 600
 #: The most nodes that a check starts.
 NODES_MAX = 8
 DYNAFS = (sys.executable, "-m", "dynafs")
@@ -83,9 +84,8 @@ class Server:
                 return
 
     def _attempts(self) -> Iterator[None]:
-        deadline_s = time.monotonic() + TIMEOUT_S
         while (code := self.process.poll()) is None:
-            if time.monotonic() > deadline_s:
+            if time.time() > self.log.stat().st_mtime + SILENCE_S_MAX:
                 raise TimeoutError(self.log.read_text()[-3000:])
             yield
             time.sleep(0.02)
