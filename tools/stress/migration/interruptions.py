@@ -1,4 +1,4 @@
-"""Kills imports at random times, or cuts their power, and compares the resumed ones with MinIO's answers."""
+"""Kills imports at random times, cuts their power or fills their disk, and compares the resumed ones with MinIO."""
 
 import fcntl
 import os
@@ -8,18 +8,21 @@ import struct
 import subprocess
 import time
 from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from dynafs.cli.minio.importing.state import read_state
 from dynafs.config.imported_store import STORE_FOLDER
 from tools.bench.programs import conda_program
 from tools.stress.disk_limits import EXT4_IOC_SHUTDOWN, SHUTDOWN_WITHOUT_FLUSH
-from tools.stress.migration.answers import answers_of, differences
+from tools.stress.migration.answers import Answers, answers_of, differences
 from tools.stress.migration.samples import fill_samples
-from tools.stress.migration.servers import dynafs_on, minio_on
+from tools.stress.migration.servers import ServerEnded, dynafs_on, minio_on
 from tools.stress.progress import print_step
 
 IMPORTS = 30
+FULL_DISKS = 5
 SEED = 1
 #: Further versions, so that most of an import's time goes into copying.
 KEYS, VERSIONS_PER_KEY = 10, 15
@@ -43,6 +46,14 @@ class _Disk:
 
     def unmount(self) -> None:
         subprocess.run(["umount", str(self.path)], check=True)
+
+    @contextmanager
+    def filled(self) -> Iterator[None]:
+        filler = self.path / "filler"
+        with filler.open("wb") as file, suppress(OSError):
+            os.posix_fallocate(file.fileno(), 0, self._image.stat().st_size)  # keeps what it has got
+        yield
+        filler.unlink()
 
     def cut_power(self) -> None:
         descriptor = os.open(self.path, os.O_RDONLY)
@@ -100,7 +111,26 @@ def _interrupt_all(work: Path, disk: _Disk) -> int:
         for problem in problems:
             print_step(f"FAILED: import {number + 1}: {problem}")
     print_step(f"{IMPORTS} imports resumed, {failures} answers differ: {dict(phases)}")
+    for number in range(FULL_DISKS):
+        problems = differences(expected, _after_full_disk(work, disk, drive, number * import_s / FULL_DISKS))
+        print_step(f"{'FAILED' if problems else 'ok'}: the resume" + "".join(f"\n{one}" for one in problems))
+        failures += len(problems)
     return failures
+
+
+def _after_full_disk(work: Path, disk: _Disk, drive: Path, delay_s: float) -> Answers:
+    """Fill the disk during an import; return the answers once there is space again."""
+    shutil.rmtree(drive / STORE_FOLDER)
+    with dynafs_on(work, str(drive), is_awaited=False) as dynafs:
+        dynafs.wait_for("import.progress")
+        time.sleep(delay_s)
+        with disk.filled():
+            try:
+                dynafs.wait_until_serving()
+            except ServerEnded as ended:
+                print_step(f"full after {delay_s:.1f} s: exit code {ended.code}, {str(ended).rpartition('error: ')[2]}")
+    with dynafs_on(work, str(drive)) as dynafs:
+        return answers_of(dynafs.s3)
 
 
 def _durations(work: Path, drive: Path) -> tuple[float, float]:
