@@ -34,7 +34,6 @@ class GivenDirectories:
     """The data directories that some --data stand for.
 
     imported: those of `stores` that have the state of an import.
-    stateless: those that should have it too, but were missing or not yet created when it was written.
     calls: knows the disks that hang, so that the machine does not wait for them again.
     """
 
@@ -46,8 +45,15 @@ class GivenDirectories:
             # A drive that was replaced, or is not mounted, is still known by the folder in it.
             self.stores = [path if self._ask(path, was_used) else path / STORE_FOLDER for path in given]
         self.imported = [store for path, store in zip(given, self.stores, strict=True) if self._ask(path, _is_import)]
+
+    def spread(self, state: ImportState) -> ImportState:
+        """Give the state to the stores that were missing or not yet created when it was written, and return it."""
         folders = [store for store in self.stores if store.name == STORE_FOLDER and store not in self.imported]
-        self.stateless = [store for store in folders if self._ask(store.parent, _is_in_service)]
+        if lacking := [store for store in folders if self._ask(store.parent, _is_in_service)]:
+            with suppress(OSError):  # a machine runs without a failing disk
+                state = begin_state([*self.imported, *lacking], state)
+                self.imported += lacking
+        return state
 
     def _ask(self, path: Path, question: Callable[[Path], bool]) -> bool:
         with suppress(DynafsError, OSError):
@@ -70,13 +76,10 @@ def _is_in_service(drive: Path) -> bool:
 
 def present_state(found: GivenDirectories) -> ImportState | None:
     """Return the state of the import as this start finds it, None for other stores. Raises StoreRefused, OSError."""
-    imported = found.imported
-    if (state := read_state(imported)) is None or any(map(is_in_use, imported)):
+    if (state := read_state(found.imported)) is None or any(map(is_in_use, found.imported)):
         return None
-    if found.stateless:
-        with suppress(OSError):  # a machine runs without a failing disk
-            state = begin_state([*imported, *found.stateless], state)
-            imported += found.stateless
+    state = found.spread(state)
+    imported = found.imported
     # The volume has other paths on its host than in a container.
     drives = [str(store.absolute().parent) for store in found.stores] if state.is_in_place else state.drives
     paths = [store.absolute().parent for store in imported] if state.is_in_place else state.paths

@@ -2,7 +2,7 @@
 
     move            copies from a running MinIO with the guide's commands
     volumes         imports what conda-forge's oldest and newest MinIO write in each layout, and the older formats
-    interruptions   kills 30 imports, or cuts their power; each must resume to the same result. Needs root.
+    interruptions   kills 30 imports or cuts their power, and fills the disk of five; each must resume. Needs root.
 
 MinIO and mc are installed from conda-forge unless they are on PATH. Both stores listen on loopback.
 """
