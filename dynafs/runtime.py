@@ -67,7 +67,7 @@ async def serve(
     restarted = asyncio.Event()
     node = Node(settings, restart=restarted.set, check_restart=check_restart)
     node.attach()
-    asyncio.get_running_loop().set_exception_handler(partial(_on_loop_failure, node))
+    _prepare_loop(node)
     node.status.is_starting = on_started is not None
     node.status.is_provisioning = is_provisioning
     node.status.is_importing = importer is not None
@@ -75,7 +75,6 @@ async def serve(
     node.status.setting_origins = origins or {}
     waits: list[asyncio.Future[Any]] = [asyncio.create_task(event.wait()) for event in (stopped, restarted)]
     reporting = asyncio.create_task(report_status(lambda: _status_of(node, starting)))
-    asyncio.get_running_loop().set_default_executor(BulkExecutor(thread_name_prefix="asyncio"))
     # Imports make most objects. With those frozen now, the second call does not stall the first requests.
     tame_garbage_collector()
     starting = asyncio.create_task(node.start())
@@ -105,6 +104,12 @@ async def serve(
             wait.cancel()
         await node.stop()
     return restarted.is_set() and not stopped.is_set()
+
+
+def _prepare_loop(node: Node) -> None:
+    loop = asyncio.get_running_loop()
+    loop.set_exception_handler(partial(_on_loop_failure, node))
+    loop.set_default_executor(BulkExecutor(thread_name_prefix="asyncio"))
 
 
 def _on_loop_failure(node: Node, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
