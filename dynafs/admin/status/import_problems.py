@@ -7,4 +7,4 @@ def import_problems(progress: str) -> list[Problem]:
     """Return the problem of the node that carries the import out, given how far it has got."""
     if not progress:
         return []
-    return [Problem("unavailable", f"dynafs is {progress}", "wait: S3 answers 503 until then, and starts by itself")]
+    return [Problem("unavailable", f"this node is {progress}", "wait: S3 answers 503 until then, and starts by itself")]

@@ -234,7 +234,7 @@ def test_during_the_import_health_checks_pass_and_clients_wait(volume):
             with pytest.raises(ClientError, match=r"ImportUnderWay.*MinIO's volume") as caught:
                 server.s3.get_object(Bucket="docs", Key="by-hand")
             assert caught.value.response["ResponseMetadata"]["HTTPStatusCode"] == 503
-            assert "dynafs is checking MinIO's volume" in command("--data", volume.drive, "status")[1]
+            assert "this node is checking MinIO's volume" in command("--data", volume.drive, "status")[1]
             endpoint = read_endpoint(volume.drive / ".dynafs")
             login = {"Authorization": f"Bearer {endpoint.token({})}"}
             for method, path in (("PUT", "docs/new"), ("GET", "docs/large"), ("GET", "docs")):
