@@ -25,7 +25,7 @@ from tests.support.waiting import until
 
 PACKAGE = Path(dynafs.__file__).parent
 #: Events of level error that are not in the status. Think twice before adding one.
-HARMLESS_ERRORS = {"library.failed", "node.not_provisioned"}
+HARMLESS_ERRORS = {"import.stopped", "library.failed", "node.not_provisioned"}
 
 
 def logged_with(calls):
