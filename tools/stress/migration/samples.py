@@ -67,6 +67,9 @@ def _fill_plain(s3: Any) -> None:
     # This leaves each drive with a wrong index of its own shard.
     own = {"Bucket": "plain", "Key": f"sizes/{MIB}.bin"}
     s3.copy_object(**own, CopySource=own, MetadataDirective="REPLACE", Metadata={"copied": "yes"})
+    if s3.head_object(**own)["ContentLength"] != MIB:
+        # The oldest MinIO has forgotten that the object is compressed, and serves wrong bytes, which we refuse.
+        s3.put_object(**own, Body=rng.randbytes(MIB))
     s3.create_multipart_upload(Bucket="plain", Key="incomplete")
     s3.put_bucket_tagging(Bucket="plain", Tagging={"TagSet": [{"Key": "team", "Value": "web"}]})
     public = {"Effect": "Allow", "Principal": {"AWS": ["*"]}, "Action": ["s3:GetObject"]}
