@@ -3,6 +3,7 @@
 import shutil
 import sys
 from collections.abc import Callable, Mapping, Sequence
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -20,6 +21,7 @@ from tools.stress.migration.servers import dynafs_on, files_of_minio, minio_on
 from tools.stress.progress import print_step
 
 OLDEST = "minio-server=2023.08.23.10.07.06"
+_NO_DATE = datetime(1, 1, 1, tzinfo=UTC)
 
 
 def _unharmed(_program: str, _work: Path, _drives: Sequence[str]) -> None:
@@ -126,7 +128,11 @@ def problems_with(program: str, work: Path, case: Case) -> list[str]:
 
 
 def _as_shown(ours: Answers, minios: Answers) -> Answers:
-    """The oldest MinIO stores the checksum of a multipart upload, but does not show it."""
+    """Return our answers, adjusted where MinIO's have gaps."""
+    # MinIO sometimes lists the deleted bucket again, without a date. We always show one.
+    if "index created" in ours and minios.get("index created") == _NO_DATE:
+        ours["index created"] = _NO_DATE
+    # The oldest MinIO stores the checksum of a multipart upload, but does not show it.
     name, field = "plain/parts/sums.bin", "ChecksumSHA256"
     for way in ("by id", "by key"):
         if field not in minios[name][0][way]:
