@@ -11,7 +11,8 @@ from tests.support.processes import PatientCluster
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
-COLORS = """(marks) => marks.map((one) => {
+# Each update replaces the charts' legend. A locator finds and reads in two steps, so it could read a detached one.
+COLORS = """(mark) => [...document.querySelectorAll(mark)].map((one) => {
     const painted = one.querySelector(".swatch") ?? one.parentElement;
     return [one.textContent, getComputedStyle(painted).color];
 })"""
@@ -50,7 +51,7 @@ async def test_nodes_keep_their_colours_after_a_removal(open_page, expect, nodes
         for view, mark in (("cluster", ".ring .name"), ("activity", ".legend li")):
             await page.goto(f"/ui/{view}")
             await expect(page.locator(mark)).to_have_count(count)
-            found[view] = dict(await page.locator(mark).evaluate_all(COLORS))
+            found[view] = dict(await page.evaluate(COLORS, mark))
         return found
 
     before = await colors(4)
