@@ -251,9 +251,7 @@ class Handoff:
         """
         try:
             if hint.chunk_id:
-                if not await self._is_deleted(hint):
-                    await self._send_chunk(hint)
-                await self._pass_on_release(hint)
+                await self._send_reference(hint)
                 return True
             await load_rows(self._store.load_records, [hint.key])
             data = self._store.read_record(hint.key)
@@ -288,6 +286,24 @@ class Handoff:
         except PeerRefused:
             return False
 
+    async def _send_reference(self, hint: Hint) -> None:
+        """Give the target the hint's reference as it is here, with its piece. Raises DynafsError.
+
+        One that was collected is not sent, even if another upload has kept the piece: the target would take it for a
+        new one, perhaps after its delete is forgotten. The piece stays here until its other references are handed over.
+        """
+        held = await self._reference(hint)
+        if held is None:
+            return
+        if not await self._is_deleted(hint):
+            await self._send_chunk(hint)
+        # The reference may have been released during the transfer, or collected.
+        await self._pass_on_release(hint.target, await self._reference(hint) or held)
+
+    async def _reference(self, hint: Hint) -> Reference | None:
+        await load_rows(partial(self._store.load_chunks, upload_id=hint.upload_id), [hint.chunk_id])
+        return self._store.reference(hint.chunk_id, hint.upload_id)
+
     async def _send_chunk(self, hint: Hint) -> None:
         """Send a piece unless the target has a good copy. If this node is an owner, replace its own damaged copy too.
 
@@ -317,14 +333,13 @@ class Handoff:
         references = await self._store.references_to([hint.chunk_id], 2)
         return len(references) == 1 and references[0].has_ended
 
-    async def _pass_on_release(self, hint: Hint) -> None:
-        """Release the reference at the target too, if the local one shows that its version is gone.
+    async def _pass_on_release(self, target: str, held: Reference) -> None:
+        """Release a reference at the target too, if the local one shows that its version is gone.
 
         The original release may have reached the target before the chunk, which would then stay there for a day.
         """
-        await load_rows(partial(self._store.load_chunks, upload_id=hint.upload_id), [hint.chunk_id])
-        if (held := self._store.reference(hint.chunk_id, hint.upload_id)) is not None and held.has_ended:
-            await self._cluster.call(hint.target, ReleaseReferences(hint.chunk_id, hint.upload_id))
+        if held.has_ended:
+            await self._cluster.call(target, ReleaseReferences(held.chunk_id, held.upload_id))
 
     async def _lacking_body(self, hint: Hint) -> ChunkBytes | None:
         """Return the bytes that the target needs. Raises DynafsError.

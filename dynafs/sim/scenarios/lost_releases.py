@@ -12,7 +12,17 @@ from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import HEALING
 from dynafs.sim.scenarios.orphans import FOUND_S, WITH_A_WEEK
 from dynafs.sim.scenarios.ring import change, settled
-from dynafs.sim.scenarios.stage import MIDDLE, SMALL, Stage, chunk_count, expect, scenario, stop_jobs, until
+from dynafs.sim.scenarios.stage import (
+    MIDDLE,
+    SMALL,
+    Stage,
+    chunk_count,
+    expect,
+    resume_jobs,
+    scenario,
+    stop_jobs,
+    until,
+)
 
 #: Virtual seconds in which a calm cluster forgets a delete.
 FORGOTTEN_S = (PERIODS_KEPT + 1) * (HEALING.reference_age_s / 2 + HEALING.collection_interval_s)
@@ -49,6 +59,24 @@ async def hinted_chunks_are_deleted(stage: Stage) -> None:
     for node in world.nodes.values():
         references = await node.store.scan_references(b"", 100)
         expect(all(reference.has_ended for reference in references), f"{node.name} has missed a release")
+
+
+@scenario(WorldOptions(nodes=4))
+async def hint_outlasts_its_reference(stage: Stage) -> None:
+    """Two files share their chunks, and handoff is late. One file is deleted, collected and forgotten meanwhile. The
+    other one reaches the node that was off, and leaves nothing there when it is deleted too."""
+    world = stage.world
+    world.kill("n4")
+    stop_jobs(stage, "handoff")
+    for path in ("first", "second"):
+        expect(await stage.put("n1", path, "same", MIDDLE), "a write fails")
+    expect(await stage.client.delete("n1", Target("demo", "first")), "a delete fails")
+    world.start()
+    await asyncio.sleep(FORGOTTEN_S)
+    resume_jobs(stage)
+    await until(lambda: not any(node.platter.index.tables["hints"] for node in world.nodes.values()), 0.1)
+    expect(await stage.get("n4", "second"), "a read fails")
+    expect(await stage.client.delete("n1", Target("demo", "second")), "a delete fails")
 
 
 @scenario(WorldOptions(nodes=5))

@@ -7,12 +7,14 @@ from dynafs.background.hinted_handoff.job import Handoff
 from dynafs.background.reclaim.confirmation import Confirmation
 from dynafs.background.reclaim.outsiders import Outsiders
 from dynafs.background.reclaim.watch import BacklogWatch
+from dynafs.local.ports import Reference
 from dynafs.local.storage.chunk_batch import ChunkBatch
 from dynafs.objects.contents.assembly import Assembly
 from dynafs.objects.contents.download import Download
 from dynafs.objects.contents.pins import Pins
 
 _begin, _pause, _drop = Download.begin, Confirmation._pause, ChunkBatch._drop
+_reference = Handoff._reference
 
 
 async def _download_without_pin(self, pin=None):
@@ -77,8 +79,13 @@ def _never_needed(self):
     return False
 
 
-async def _keep_release(self, hint):
+async def _keep_release(self, target, held):
     """Hand a deleted chunk over like a living one."""
+
+
+async def _take_for_live(self, hint):
+    """Hand over a reference that has been collected, if its chunk is still there."""
+    return await _reference(self, hint) or Reference(hint.chunk_id, hint.upload_id, hint.key, self._clock.wall_ms())
 
 
 def _store_no_outsiders(self):
@@ -100,6 +107,7 @@ RECLAIM_PLANTS = {
     "conversion-waits-for-orphans": [(OrphanedPieces, "references_of", _see_no_orphans)],
     "conversion-strands-orphans": [(PieceConverter, "_is_undecodable", _decode_no_orphan)],
     "hint-outlives-its-release": [(Handoff, "_pass_on_release", _keep_release)],
+    "hint-revives-its-reference": [(Handoff, "_reference", _take_for_live)],
     "download-not-pinned": [(Download, "begin", _download_without_pin)],
     "source-of-a-part-not-pinned": [(Assembly, "pin", _pin_nothing)],
     "pins-not-reported": [(Pins, "upload_ids", _no_pins)],
