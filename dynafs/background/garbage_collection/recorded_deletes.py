@@ -7,6 +7,9 @@ Rule: every node that replaces a version notes its upload id in the same commit 
 that finds no version for an unreleased reference asks all members for such an entry (`reference_checks`). Entries age
 only while all members are up and the ring is stable, so they outlast any absence. A node that leaves hands them over.
 
+A repair job that is paused in the middle of a batch until the entries are gone can still deliver deleted references.
+Their chunks are then orphans, which only costs their space for a week.
+
 Alternatives: a tombstone does not say which upload it has replaced, and may be older than a version whose record is
 lost. Comparing their times does not help, since a repair renews the time of a reference.
 

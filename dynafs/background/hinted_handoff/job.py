@@ -287,14 +287,15 @@ class Handoff:
             return False
 
     async def _send_reference(self, hint: Hint) -> None:
-        """Give the target the hint's reference as it is here, with its piece. Raises DynafsError.
+        """Give the target the hint's piece, with a reference as it is here. Raises DynafsError.
 
-        One that was collected is not sent, even if another upload has kept the piece: the target would take it for a
-        new one, perhaps after its delete is forgotten. The piece stays here until its other references are handed over.
+        If the hint's own reference is gone, the target would take it for a new one, perhaps after its delete is
+        forgotten. Another reference then takes its place, because a copy of the object may have no hints of its own.
         """
-        held = await self._reference(hint)
+        held = await self._reference(hint) or await self._any_reference(hint)
         if held is None:
             return
+        hint = hint._replace(key=held.key, upload_id=held.upload_id)
         if not await self._is_deleted(hint):
             await self._send_chunk(hint)
         # The reference may have been released during the transfer, or collected.
@@ -303,6 +304,10 @@ class Handoff:
     async def _reference(self, hint: Hint) -> Reference | None:
         await load_rows(partial(self._store.load_chunks, upload_id=hint.upload_id), [hint.chunk_id])
         return self._store.reference(hint.chunk_id, hint.upload_id)
+
+    async def _any_reference(self, hint: Hint) -> Reference | None:
+        references = await self._store.references_to([hint.chunk_id], 1)
+        return references[0] if references else None
 
     async def _send_chunk(self, hint: Hint) -> None:
         """Send a piece unless the target has a good copy. If this node is an owner, replace its own damaged copy too.

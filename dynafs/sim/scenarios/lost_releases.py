@@ -3,21 +3,27 @@
 import asyncio
 from typing import Any
 
+from msgspec.structs import replace
+
 from dynafs.background.garbage_collection.recorded_deletes import PERIODS_KEPT
 from dynafs.core.ring.change import Change
 from dynafs.core.wire.messages.message import Message
 from dynafs.core.wire.messages.records import StoreRecord
+from dynafs.sim.assembling import copy
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import HEALING
+from dynafs.sim.scenarios.availability import make_available
 from dynafs.sim.scenarios.orphans import FOUND_S, WITH_A_WEEK
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import (
+    LARGE,
     MIDDLE,
     SMALL,
     Stage,
     chunk_count,
     expect,
+    restart_with,
     resume_jobs,
     scenario,
     stop_jobs,
@@ -38,6 +44,10 @@ async def _remove(stage: Stage) -> None:
     expect(await stage.client.delete("n1", Target("demo", "deleted")), "a delete fails")
 
 
+async def _handed_off(stage: Stage) -> None:
+    await until(lambda: not any(node.platter.index.tables["hints"] for node in stage.world.nodes.values()), 0.1)
+
+
 async def _cut_power(stage: Stage) -> None:
     """Cut the power of the running nodes, and start them again."""
     running = stage.world.running
@@ -55,7 +65,7 @@ async def hinted_chunks_are_deleted(stage: Stage) -> None:
     await _remove(stage)
     world.start()
     await world.wait_connected()
-    await until(lambda: not any(node.platter.index.tables["hints"] for node in world.nodes.values()), 0.1)
+    await _handed_off(stage)
     for node in world.nodes.values():
         references = await node.store.scan_references(b"", 100)
         expect(all(reference.has_ended for reference in references), f"{node.name} has missed a release")
@@ -74,9 +84,34 @@ async def hint_outlasts_its_reference(stage: Stage) -> None:
     world.start()
     await asyncio.sleep(FORGOTTEN_S)
     resume_jobs(stage)
-    await until(lambda: not any(node.platter.index.tables["hints"] for node in world.nodes.values()), 0.1)
+    await _handed_off(stage)
     expect(await stage.get("n4", "second"), "a read fails")
     expect(await stage.client.delete("n1", Target("demo", "second")), "a delete fails")
+
+
+@scenario(WorldOptions(nodes=6))
+async def copy_relies_on_the_hints_of_its_source(stage: Stage) -> None:
+    """Fallbacks take a file and its copy, which gets no hints. The file is deleted and collected before the handoff.
+    Once no hint is left, the owners have the copy's chunks all the same."""
+    world = stage.world
+    await make_available(stage, "loose", "last-writer-wins", r=2)
+    world.kill(*stage.owners("any"))
+    await asyncio.sleep(10.0)
+    stop_jobs(stage, "handoff")
+    entry = world.running[0]
+    expect(await stage.client.put(entry, Target("loose", "source"), "v", 3 * LARGE), "a write fails")
+    expect(await copy(stage.client, entry, Target("loose", "copy"), "source", "copied"), "a copy fails")
+    expect(await stage.client.delete(entry, Target("loose", "source")), "a delete fails")
+    await restart_with(stage, replace(HEALING, reference_age_s=10 * HEALING.reference_age_s))
+    stop_jobs(stage, "handoff", "walk", "anti-entropy")
+    await asyncio.sleep(FORGOTTEN_S)
+    for node in world.nodes.values():
+        node.services.handoff.job.resume()
+    await _handed_off(stage)
+    chunks = {name: node.platter.index.tables["chunks"] for name, node in world.nodes.items()}
+    for chunk_id in set().union(*chunks.values()):
+        expect(any(chunk_id in chunks[owner] for owner in world.owners(chunk_id)), "a chunk has reached no owner")
+    await restart_with(stage, HEALING)
 
 
 @scenario(WorldOptions(nodes=5))

@@ -88,6 +88,10 @@ async def _take_for_live(self, hint):
     return await _reference(self, hint) or Reference(hint.chunk_id, hint.upload_id, hint.key, self._clock.wall_ms())
 
 
+async def _no_other_reference(self, hint):
+    """Give a hint up with its reference, although a copy of the object uses the chunk."""
+
+
 def _store_no_outsiders(self):
     """Know only of the nodes that this process has met."""
 
@@ -108,6 +112,7 @@ RECLAIM_PLANTS = {
     "conversion-strands-orphans": [(PieceConverter, "_is_undecodable", _decode_no_orphan)],
     "hint-outlives-its-release": [(Handoff, "_pass_on_release", _keep_release)],
     "hint-revives-its-reference": [(Handoff, "_reference", _take_for_live)],
+    "hint-ends-with-its-reference": [(Handoff, "_any_reference", _no_other_reference)],
     "download-not-pinned": [(Download, "begin", _download_without_pin)],
     "source-of-a-part-not-pinned": [(Assembly, "pin", _pin_nothing)],
     "pins-not-reported": [(Pins, "upload_ids", _no_pins)],
