@@ -8,8 +8,10 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
+from threading import Event
 
 from dynafs.cli.minio.importing.job import POLL_S, ImportJob, wait_for_import
+from dynafs.cli.minio.importing.room import ELSEWHERE
 from dynafs.cli.minio.importing.state import ImportState, begin_state, read_state, traces_in, write_state
 from dynafs.cli.nodes.errors import message_with_advice
 from dynafs.cli.nodes.machine.disks import DiskCalls
@@ -28,6 +30,8 @@ from dynafs.services import Services
 STORES_VARIABLE = "_DYNAFS_IMPORT_STORES"
 #: Internal: `dynafs minio import` wants the nodes to stop when the import is complete.
 ONLY_VARIABLE = "_DYNAFS_IMPORT_ONLY"
+#: Tells the main process that the import has failed. The state cannot, if its disk is full.
+FAILED_SIGNAL = signal.SIGUSR1
 
 
 class GivenDirectories:
@@ -106,9 +110,15 @@ def resuming_import(found: GivenDirectories) -> Iterator[None]:
         yield
         return
     os.environ[STORES_VARIABLE] = json.dumps([str(store.absolute()) for store in found.imported])
+    has_failed = Event()
+    signal.signal(FAILED_SIGNAL, lambda *_: has_failed.set())
     yield
     if (state := read_state(found.imported)) is not None and state.refusal:
         fail(state.refusal[0], EXIT_USAGE, state.refusal[1:])
+    if has_failed.is_set():
+        message = f"the import has stopped, and {found.imported[0]} cannot be written; the next start resumes it"
+        details = ["the event import.stopped in the log has the reason", f"if the disk is full, {ELSEWHERE}"]
+        fail(message, EXIT_USAGE, details)
 
 
 def importer_of(data: Path) -> Callable[[Services], Awaitable[None]] | None:
@@ -137,5 +147,8 @@ async def _lead(stores: Sequence[Path], services: Services) -> None:
     if is_complete and ONLY_VARIABLE not in os.environ:
         status.import_progress = ""
         status.is_importing = False
-    else:
-        os.kill(os.getppid() if is_supervised() else os.getpid(), signal.SIGTERM)
+        return
+    main_pid = os.getppid() if is_supervised() else os.getpid()
+    if not is_complete:
+        os.kill(main_pid, FAILED_SIGNAL)
+    os.kill(main_pid, signal.SIGTERM)

@@ -10,9 +10,10 @@ import urllib.request
 import pytest
 from botocore.exceptions import ClientError
 
-from dynafs.cli.minio.importing.report import SKIP_VARIABLE
+from dynafs.cli.minio.importing.report import REPORT_FILE, SKIP_VARIABLE
 from dynafs.cli.minio.importing.state import read_state, write_state
 from dynafs.config.endpoint import read_endpoint
+from dynafs.config.imported_store import STATE_FILE
 from tests.support.minio_volumes import flip
 from tests.support.ports import free_port
 from tools.stress.migration.old_formats import FsVolume
@@ -201,6 +202,32 @@ def test_incomplete_import_is_refused_once_minio_has_changed_the_volume(volume):
     refusal(volume)
     volume.put("docs/a.txt", b"uploaded again")
     assert f"remove {volume.drive}/.dynafs" in refusal(volume)
+
+
+@pytest.mark.parametrize("nodes", ["1", "2"])
+def test_import_that_cannot_store_why_it_has_stopped_still_exits_with_an_error(volume, nodes):
+    """A folder in place of the state's draft makes its writes fail, as a full disk does."""
+    flip(volume.drive / "docs/a.txt", 2)
+    refusal(volume, DYNAFS_NODES_PER_DISK=nodes)
+    stores = [volume.drive / ".dynafs"]
+    write_state(stores, read_state(stores), refusal=[])
+    draft = (stores[0] / STATE_FILE).with_suffix(".new")
+    draft.mkdir()
+    message = refusal(volume, DYNAFS_NODES_PER_DISK=nodes)
+    assert "docs/a.txt: its contents do not match its ETag" in message
+    assert f"the import has stopped, and {stores[0]} cannot be written" in message
+    draft.rmdir()
+    with running(volume, DYNAFS_NODES_PER_DISK=nodes, **SKIP) as server:
+        assert [*objects(server.s3)] == ["by-hand", "large"]
+
+
+def test_report_that_finds_no_space_stops_the_import_with_advice(volume):
+    flip(volume.drive / "docs/a.txt", 2)
+    refusal(volume)
+    report = volume.drive / ".dynafs" / REPORT_FILE
+    report.unlink()
+    report.symlink_to("/dev/full")
+    assert "the disk is full; the next start resumes the import free some space" in refusal(volume, **SKIP)
 
 
 def test_missing_space_is_named_before_anything_is_written(volume):

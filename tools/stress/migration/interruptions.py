@@ -16,7 +16,7 @@ from dynafs.cli.minio.importing.state import read_state
 from dynafs.config.imported_store import STORE_FOLDER
 from tools.bench.programs import conda_program
 from tools.stress.disk_limits import EXT4_IOC_SHUTDOWN, SHUTDOWN_WITHOUT_FLUSH
-from tools.stress.migration.answers import Answers, answers_of, differences
+from tools.stress.migration.answers import answers_of, differences
 from tools.stress.migration.samples import fill_samples
 from tools.stress.migration.servers import ServerEnded, dynafs_on, minio_on
 from tools.stress.progress import print_step
@@ -112,14 +112,16 @@ def _interrupt_all(work: Path, disk: _Disk) -> int:
             print_step(f"FAILED: import {number + 1}: {problem}")
     print_step(f"{IMPORTS} imports resumed, {failures} answers differ: {dict(phases)}")
     for number in range(FULL_DISKS):
-        problems = differences(expected, _after_full_disk(work, disk, drive, number * import_s / FULL_DISKS))
+        problems = _fill_disk(work, disk, drive, number * import_s / FULL_DISKS)
+        with dynafs_on(work, str(drive)) as dynafs:
+            problems += differences(expected, answers_of(dynafs.s3))
         print_step(f"{'FAILED' if problems else 'ok'}: the resume" + "".join(f"\n{one}" for one in problems))
         failures += len(problems)
     return failures
 
 
-def _after_full_disk(work: Path, disk: _Disk, drive: Path, delay_s: float) -> Answers:
-    """Fill the disk during an import; return the answers once there is space again."""
+def _fill_disk(work: Path, disk: _Disk, drive: Path, delay_s: float) -> list[str]:
+    """Fill the disk during an import; return what is wrong with the way in which the server ends."""
     shutil.rmtree(drive / STORE_FOLDER)
     with dynafs_on(work, str(drive), is_awaited=False) as dynafs:
         dynafs.wait_for("import.progress")
@@ -129,8 +131,9 @@ def _after_full_disk(work: Path, disk: _Disk, drive: Path, delay_s: float) -> An
                 dynafs.wait_until_serving()
             except ServerEnded as ended:
                 print_step(f"full after {delay_s:.1f} s: exit code {ended.code}, {str(ended).rpartition('error: ')[2]}")
-    with dynafs_on(work, str(drive)) as dynafs:
-        return answers_of(dynafs.s3)
+                if not ended.code or "free some space" not in str(ended):
+                    return ["the server has not ended with an error that names the way on"]
+    return []
 
 
 def _durations(work: Path, drive: Path) -> tuple[float, float]:

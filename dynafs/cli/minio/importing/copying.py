@@ -8,8 +8,8 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from dynafs.cli.minio.importing.progress import Progress
-from dynafs.cli.minio.importing.report import ImportRefused, Report
-from dynafs.cli.minio.importing.room import ELSEWHERE
+from dynafs.cli.minio.importing.report import Report
+from dynafs.cli.minio.importing.room import full_disk_refusal
 from dynafs.cli.minio.importing.survey import PlannedObject
 from dynafs.cli.minio.importing.versions import MARKER, RANDOM_VARIABLE, PlannedVersion, subject_of
 from dynafs.core.files import FileName, Version
@@ -41,7 +41,7 @@ async def patiently(step: Callable[[], Awaitable[T]]) -> T:
         except DynafsError as error:
             codes = error.failures.values() if isinstance(error, WriteQuorumLost) else [error.code]
             if StoreFull.code in codes:
-                raise ImportRefused("the disk is full; the next start resumes the import", [ELSEWHERE]) from None
+                raise full_disk_refusal() from None
             if not (error.retryable or isinstance(error, OutcomeUnknown | PreconditionFailed)):
                 raise
             log.info("import.delayed", reason=error.message)

@@ -16,7 +16,7 @@ from dynafs.api.spec import Spec
 from dynafs.cli.minio.importing.copying import ObjectCopier, patiently
 from dynafs.cli.minio.importing.progress import Progress
 from dynafs.cli.minio.importing.report import REPORT_FILE, ImportRefused, Report
-from dynafs.cli.minio.importing.room import Room
+from dynafs.cli.minio.importing.room import Room, full_disk_refusal
 from dynafs.cli.minio.importing.state import ImportState, read_state, traces_in, write_state
 from dynafs.cli.minio.importing.survey import PlannedObject, Survey
 from dynafs.cli.output import message_of
@@ -27,6 +27,7 @@ from dynafs.errors import DynafsError
 from dynafs.errors.counts import counted
 from dynafs.local.observe.events import get_logger
 from dynafs.local.observe.supervision import cancel_and_wait
+from dynafs.local.storage.os_errors import FULL_ERRNOS
 from dynafs.services import Services
 
 log = get_logger()
@@ -62,12 +63,12 @@ class ImportJob:
         self._look: Callable[[], str] = lambda: "checking MinIO's volume"
 
     async def run(self) -> bool:
-        """Return whether the store is complete. If not, the state says why."""
+        """Return whether the store is complete. If not, the log says why, and the state if it can be written."""
         telling = asyncio.create_task(self._tell())
         try:
             await (self._import() if self._state.phase == "importing" else self._check())
         except (DynafsError, OSError) as error:
-            lines = [message_of(error), *(error.details if isinstance(error, ImportRefused) else ())]
+            lines = _explained(error)
             log.error("import.stopped", reason="\n".join(lines))  # noqa: TRY400
             with suppress(OSError):
                 await self._save(refusal=lines)
@@ -193,6 +194,13 @@ class ImportJob:
             ]
             raise ImportRefused(what, ways_on)
         await self._save(phase="complete", traces=traces, ignored="" if found == state.fingerprint else found)
+
+
+def _explained(error: DynafsError | OSError) -> list[str]:
+    """Return the message of an error, followed by its details."""
+    if isinstance(error, OSError) and error.errno in FULL_ERRNOS:
+        error = full_disk_refusal()
+    return [message_of(error), *(error.details if isinstance(error, ImportRefused) else ())]
 
 
 def _enabled_since(since_ms: int, versioning: Versioning) -> Versioning:

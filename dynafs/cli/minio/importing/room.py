@@ -16,6 +16,11 @@ RECORD_SIZE_BYTES = 1024
 ELSEWHERE = "free some space or enlarge the disk, or import to another with `dynafs minio import DRIVE --to DIRECTORY`"
 
 
+def full_disk_refusal() -> ImportRefused:
+    """Return the error for a disk that has filled up during the import."""
+    return ImportRefused("the disk is full; the next start resumes the import", [ELSEWHERE])
+
+
 class Room(NamedTuple):
     """The disks of a store.
 
