@@ -10,6 +10,7 @@ from aiohttp import ClientSession
 from dynafs.cluster.membership.discovery import checked_introduction
 from dynafs.cluster.membership.gossip import Gossip, GossipObserver, NodeInfo
 from dynafs.config import TimeoutSettings
+from dynafs.core.ring.transition import RingState
 from dynafs.core.wire.handshake import WIRE_VERSION, Hello
 from dynafs.core.wire.messages.message import Stored
 from dynafs.core.wire.messages.ring import AskIntroduction, Introduction
@@ -250,3 +251,31 @@ async def test_a_taken_name_is_logged_once_per_address(events) -> None:
         for node in nodes:
             await node.close()
     assert 1 <= [event["event"] for event in events].count("gossip.name_taken") <= len(nodes)
+
+
+def overtake_next_proposal(cluster, rival):
+    """Let `rival` run to its end just before n1 makes its next proposal."""
+    consensus = cluster.nodes["n1"].services.consensus
+
+    async def propose_late(state):
+        del consensus.propose
+        await rival()
+        await consensus.propose(state)
+
+    consensus.propose = propose_late
+
+
+async def test_commit_outlasts_a_version_that_changes_nothing(cluster):
+    """A node with a new disk proposes such a version, often just after its join was staged."""
+    await run(cluster, "ring stage zone n1 attic")
+    overtake_next_proposal(cluster, lambda: cluster.nodes["n2"].services.consensus.amend(RingState.renewed))
+    await run(cluster, "ring commit --yes")
+    await run(cluster, "ring transfers --wait")
+    assert cluster.nodes["n3"].services.ring.zones["n1"] == "attic"
+
+
+async def test_commit_is_refused_once_more_was_staged(cluster):
+    await run(cluster, "ring stage zone n1 attic")
+    overtake_next_proposal(cluster, lambda: run(cluster, "ring stage zone n2 cellar", "n2"))
+    assert "plan again" in await run(cluster, "ring commit --yes", code=1)
+    assert "cellar" in await run(cluster, "ring plan")

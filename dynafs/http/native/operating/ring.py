@@ -34,7 +34,7 @@ from dynafs.services import Services
 
 #: Partitions of one node that are listed as not transferred yet.
 PENDING_MAX = 1024
-#: How often a change is staged again when another one was decided meanwhile.
+#: How often a change is staged or committed again when another one was decided meanwhile.
 STAGE_ATTEMPTS_MAX = 8
 
 
@@ -107,8 +107,19 @@ class RingRoutes:
 
     async def commit(self, call: Call[None, NoQuery, RingCommit]) -> web.StreamResponse:
         """Begin to move to the ring of a plan; return how far that is."""
-        await self._services.ring_changes.commit(await self._state(), call.body.hash, is_forced=call.body.force)
-        return json_response(await self._transfers(is_after_change=True))
+        state = await self._state()
+        for _ in range(STAGE_ATTEMPTS_MAX):
+            try:
+                await self._services.ring_changes.commit(state, call.body.hash, is_forced=call.body.force)
+            except RingChanged:
+                # Nodes raise the version by themselves, as after a disk is replaced. That need not void the plan.
+                staged = state.staged
+                state = await self._state()
+                if not staged or state.staged != staged:
+                    raise
+            else:
+                return json_response(await self._transfers(is_after_change=True))
+        raise RingChanged(state.version)
 
     async def cancel(self, _: PlainCall) -> web.StreamResponse:
         """Stay with the present ring; return the transfers."""
