@@ -12,6 +12,7 @@ from threading import Event
 
 from dynafs.cli.minio.importing.job import POLL_S, ImportJob, wait_for_import
 from dynafs.cli.minio.importing.room import ELSEWHERE
+from dynafs.cli.minio.importing.server_plan import Root
 from dynafs.cli.minio.importing.state import ImportState, begin_state, read_state, traces_in, write_state
 from dynafs.cli.nodes.errors import message_with_advice
 from dynafs.cli.nodes.machine.disks import DiskCalls
@@ -142,8 +143,9 @@ async def _lead(stores: Sequence[Path], services: Services) -> None:
         await asyncio.sleep(POLL_S)
     state = await asyncio.to_thread(read_state, stores)
     assert state is not None
-    root = Provisions.of(os.environ, Problems()).key
-    is_complete = await ImportJob(services, stores, state, root.key_id if root else "").run()
+    key = Provisions.of(os.environ, Problems()).key
+    root = Root(key.key_id, key.secret) if key else Root()
+    is_complete = await ImportJob(services, stores, state, root).run()
     if is_complete and ONLY_VARIABLE not in os.environ:
         status.import_progress = ""
         status.is_importing = False

@@ -17,7 +17,8 @@ from dynafs.cli.minio.importing.copying import ObjectCopier, patiently
 from dynafs.cli.minio.importing.progress import Progress
 from dynafs.cli.minio.importing.report import REPORT_FILE, ImportRefused, Report
 from dynafs.cli.minio.importing.room import Room, full_disk_refusal
-from dynafs.cli.minio.importing.state import ImportState, read_state, traces_in, write_state
+from dynafs.cli.minio.importing.server_plan import Root
+from dynafs.cli.minio.importing.state import IMPORTER, ImportState, read_state, traces_in, write_state
 from dynafs.cli.minio.importing.survey import PlannedObject, Survey
 from dynafs.cli.output import message_of
 from dynafs.core.access.key import ROOT_KEY
@@ -50,15 +51,12 @@ async def wait_for_import(stores: Sequence[Path]) -> None:
 class ImportJob:
     """Imports the volume, or checks that MinIO has not changed it since."""
 
-    def __init__(self, services: Services, stores: Sequence[Path], state: ImportState, root_user: str) -> None:
-        """Prepare the job of the node in the first of the stores.
-
-        root_user: the id in MINIO_ROOT_USER, or empty if that is not set.
-        """
+    def __init__(self, services: Services, stores: Sequence[Path], state: ImportState, root: Root) -> None:
+        """Prepare the job of the node in the first of the stores."""
         self._services = services
         self._stores = stores
         self._state = state
-        self._root_user = root_user
+        self._root = root
         self._report_path = stores[0] / REPORT_FILE
         self._look: Callable[[], str] = lambda: "checking MinIO's volume"
 
@@ -97,7 +95,7 @@ class ImportJob:
             if not state.fingerprint:
                 hard_mark = self._services.settings.storage.hard_mark
                 await asyncio.to_thread(Room(self._stores, self._services.ring.n, hard_mark).check, survey)
-                await self._save(fingerprint=survey.fingerprint)
+                await self._save(importer=IMPORTER, fingerprint=survey.fingerprint, server=survey.server.record)
             self._check_unchanged(survey)
             await self._apply(Spec({name: one.first_spec for name, one in survey.buckets.items()}, survey.keys))
             self._check_unchanged(await self._copy(survey, report, is_resumed=bool(state.fingerprint)))
@@ -121,12 +119,12 @@ class ImportJob:
             os.fsync(file.fileno())
 
     def _check_unchanged(self, survey: Survey) -> None:
-        if survey.fingerprint != self._state.fingerprint:
+        if survey.changes_since(self._state):
             way_on = f"Stop MinIO, remove {' '.join(map(str, self._stores))}, and start again. No client has used it."
             raise ImportRefused("MinIO has changed objects or users since this import began", [way_on])
 
     async def _survey(self, report: Report) -> Survey:
-        survey = await asyncio.to_thread(Survey, self._state.paths, self._root_user, report)
+        survey = await asyncio.to_thread(Survey, self._state.paths, self._root, report)
         self._look = lambda: f"checking MinIO's volume: {counted(survey.version_count, 'version')} so far"
         async for _ in _objects_of(survey):
             pass
@@ -134,7 +132,7 @@ class ImportJob:
 
     async def _copy(self, totals: Survey, report: Report, *, is_resumed: bool) -> Survey:
         """Walk the volume again and copy it; return what that walk has seen."""
-        survey = await asyncio.to_thread(Survey, self._state.paths, self._root_user, Report())
+        survey = await asyncio.to_thread(Survey, self._state.paths, self._root, Report())
         progress = Progress(totals.version_count, totals.size_bytes)
         self._look = progress.look
         copier = ObjectCopier(self._services, report, progress, is_resumed=is_resumed)
@@ -179,12 +177,12 @@ class ImportJob:
         state = self._state
         traces = await asyncio.to_thread(traces_in, state.paths)
         try:
-            found = (await self._survey(Report())).fingerprint
+            found = (await self._survey(Report())).changes_since(state)
             what = "MinIO has changed objects or users in this volume since dynafs imported it"
         except ImportRefused as refusal:
             found = "unreadable"
             what = f"MinIO may have changed this volume since dynafs imported it, and {refusal.message}"
-        if found not in (state.fingerprint, state.ignored, os.environ.get(IGNORE_VARIABLE)):
+        if found not in ("", state.ignored, os.environ.get(IGNORE_VARIABLE)):
             stores = " ".join(map(str, self._stores))
             ways_on = [
                 "Neither store sees what the other has written. Stop MinIO, and choose:",
@@ -193,7 +191,7 @@ class ImportJob:
                 "To keep both, see from-minio.md#going-back in the manual.",
             ]
             raise ImportRefused(what, ways_on)
-        await self._save(phase="complete", traces=traces, ignored="" if found == state.fingerprint else found)
+        await self._save(phase="complete", traces=traces, ignored=found)
 
 
 def _explained(error: DynafsError | OSError) -> list[str]:

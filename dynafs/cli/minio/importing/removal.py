@@ -11,6 +11,7 @@ from blake3 import blake3
 
 from dynafs.api.versions import VersionEntry
 from dynafs.cli.minio.importing.report import NAMED_MAX, ImportRefused, Report, printable
+from dynafs.cli.minio.importing.server_plan import Root
 from dynafs.cli.minio.importing.state import ImportState, write_state
 from dynafs.cli.minio.importing.survey import EMPTY_FINGERPRINT, PlannedObject, Survey
 from dynafs.cli.minio.importing.versions import PlannedVersion, subject_of
@@ -36,7 +37,7 @@ class Verification:
     absent: the first of those, and of the keys that were revoked since.
     """
 
-    def __init__(self, state: ImportState) -> None:
+    def __init__(self, state: ImportState, root: Root) -> None:
         """Raise ImportRefused unless the import has carried everything."""
         if state.phase != "complete":
             raise ImportRefused(f"the import is not complete; {_STAY}")
@@ -44,7 +45,7 @@ class Verification:
             what = "later changes of MinIO" if state.ignored else counted(state.skipped_count, "item")
             raise ImportRefused(f"the import has skipped {what}, which only MinIO's files have; {_STAY}")
         self._state = state
-        self.survey = Survey(state.paths, "", Report())
+        self.survey = Survey(state.paths, root, Report())
         for drive, reason in self.survey.unusable_drives.items():
             if any(lexists(drive / name) for name in (SYSTEM, *self.survey.buckets)):
                 raise ImportRefused(f"the import has not read {drive}, since {reason}; move its folders away first")
@@ -59,7 +60,7 @@ class Verification:
         objects = filter(None, survey.objects())
         workers = (self._compare_all(client, objects) for _ in range(COMPARISONS_AT_ONCE))
         await gather_bounded(workers, COMPARISONS_AT_ONCE)
-        if survey.fingerprint != self._state.fingerprint:
+        if survey.changes_since(self._state):
             raise ImportRefused(f"MinIO has changed objects or users since the import; {_STAY}")
         if survey.stray_count:
             files = f"{counted(survey.stray_count, 'file')} that MinIO did not write"

@@ -7,11 +7,15 @@ from typing import Literal
 
 import msgspec
 
+from dynafs.cli.minio.importing.server_plan import ServerRecord
 from dynafs.config.imported_store import STATE_FILE
 from dynafs.config.obstacles import reason_of
 from dynafs.errors import StoreRefused
 from dynafs.local.storage.directory import make_durably, write_durably
 from dynafs.minio_volume.volume import traces_of_use
+
+#: The `importer` of the imports that this release begins.
+IMPORTER = 2
 
 
 class ImportState(msgspec.Struct, frozen=True, kw_only=True):
@@ -21,7 +25,10 @@ class ImportState(msgspec.Struct, frozen=True, kw_only=True):
     drives: MinIO's drives.
     is_in_place: whether the store is in those drives.
     folders: those that the drives had at the import. They make no buckets.
-    fingerprint: of the imported objects, settings and users; empty until the first of them is written.
+    importer: 1 for the import of release 1.1.0, which could miss versions, and did not mark its buckets.
+    fingerprint: of the imported objects and buckets; empty until the first of them is written.
+    server: of the imported users and settings of the server. Importer 1 has them in `fingerprint`.
+    is_audited: whether a dry run of the removal has found that importer 1 has missed nothing.
     traces: the `traces_of_use` of the drives when they last had that fingerprint, or the ignored one.
     ignored: the fingerprint of later changes that the operator has chosen to go without.
     skipped_count: the objects, settings and users that were not imported.
@@ -34,7 +41,10 @@ class ImportState(msgspec.Struct, frozen=True, kw_only=True):
     drives: list[str] = []
     is_in_place: bool = False
     folders: list[str] = []
+    importer: int = 1
     fingerprint: str = ""
+    server: ServerRecord | None = None
+    is_audited: bool = False
     traces: list[str] = []
     ignored: str = ""
     skipped_count: int = 0
@@ -45,6 +55,11 @@ class ImportState(msgspec.Struct, frozen=True, kw_only=True):
     def paths(self) -> list[Path]:
         """The drives."""
         return [Path(one) for one in self.drives]
+
+    @property
+    def needs_audit(self) -> bool:
+        """Whether MinIO's files may have versions that the import has missed, and no dry run has shown otherwise."""
+        return self.importer < IMPORTER and not self.is_audited and bool(traces_in(self.paths))
 
 
 def traces_in(drives: Sequence[Path]) -> list[str]:

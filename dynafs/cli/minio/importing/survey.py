@@ -4,24 +4,22 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-import msgspec
-from blake3 import blake3
-
 from dynafs.api.sizes import human_size
 from dynafs.cli.minio.importing.buckets import UNKNOWN_BUCKET, BucketPlan, plan_bucket
+from dynafs.cli.minio.importing.fingerprints import Fingerprint, comparable
 from dynafs.cli.minio.importing.report import ImportRefused, Report
-from dynafs.cli.minio.importing.users import NO_USERS, keys_of, read_users
+from dynafs.cli.minio.importing.server_plan import Root, ServerPlan, users_as_in_1_1_0
+from dynafs.cli.minio.importing.state import ImportState
 from dynafs.cli.minio.importing.versions import PlannedVersion, plan_versions, subject_of
 from dynafs.core.files import FileName
 from dynafs.errors import NameInvalid
 from dynafs.errors.counts import counted
 from dynafs.minio_volume import Entry, StoredVersion, Unreadable, Volume
 from dynafs.minio_volume.model import NULL_ID
-from dynafs.minio_volume.settings import BucketSettings, access_settings, bucket_settings
+from dynafs.minio_volume.settings import BucketSettings, bucket_settings
 
-_FINGERPRINT_SIZE_BYTES = 8
 #: That of a volume without objects, settings and users.
-EMPTY_FINGERPRINT = blake3().hexdigest(_FINGERPRINT_SIZE_BYTES)
+EMPTY_FINGERPRINT = Fingerprint().text
 _ALWAYS_NOTED = {
     "going back": "MinIO still runs on this volume, but does not see what dynafs has written or deleted",
     "keys that begin with a slash": "MinIO has stored /a as a. dynafs keeps the slash, so remove it in the client",
@@ -39,11 +37,8 @@ class PlannedObject(NamedTuple):
 class Survey:
     """Reads a volume's settings and users at once, and its objects during `objects`. The totals grow meanwhile."""
 
-    def __init__(self, drives: Sequence[Path], root_user: str, report: Report) -> None:
-        """Raise ImportRefused if the drives are no volume.
-
-        root_user: the id in MINIO_ROOT_USER, or empty if that is not set.
-        """
+    def __init__(self, drives: Sequence[Path], root: Root, report: Report) -> None:
+        """Raise ImportRefused if the drives are no volume."""
         try:
             self._volume = Volume(drives)
             names = self._volume.buckets()
@@ -54,23 +49,31 @@ class Survey:
         self._first_ids_ms: dict[str, int] = {}
         self._last_nulls_ms: dict[str, int] = {}
         self._report = report
-        self._digest = blake3()
+        self._fingerprint = Fingerprint()
+        self._with_users = Fingerprint()
+        if users := users_as_in_1_1_0(self._volume):
+            self._with_users.add(users)
         self.version_count = self.size_bytes = self.stray_count = 0
         self._check_server()
-        try:
-            users = read_users(self._volume)
-        except Unreadable as error:
-            report.refuse("all users", str(error))
-            users = NO_USERS
-        if users != NO_USERS:
-            self._add_to_fingerprint(_unordered(msgspec.to_builtins(users)))
-        self.keys = keys_of(users, root_user, report)
+        self.server = ServerPlan(self._volume, root, report)
+        self.keys = self.server.keys
         self.buckets = {name: self._plan_bucket(name) for name in names}
 
     @property
     def fingerprint(self) -> str:
         """A digest of what clients see in the volume. A start of MinIO, or the loss of a drive, does not change it."""
-        return self._digest.hexdigest(_FINGERPRINT_SIZE_BYTES)
+        return self._fingerprint.text
+
+    def changes_since(self, state: ImportState) -> str:
+        """After the walk, return a fingerprint of what differs from the imported volume; empty if nothing does."""
+        if state.server is None:
+            return "" if self._with_users.text == state.fingerprint else self._with_users.text
+        of_server = self.server.changes_since(state.server)
+        if self.fingerprint == state.fingerprint and not of_server:
+            return ""
+        both = Fingerprint()
+        both.add(self.fingerprint, of_server)
+        return both.text
 
     @property
     def summary(self) -> str:
@@ -100,11 +103,6 @@ class Survey:
             report.refuse("the objects on missing drives", f"{gap}; name all drives of the server")
         if volume.has_uploads():
             report.note("incomplete multipart uploads", "they are not carried; clients must begin them again")
-        try:
-            for setting in access_settings(volume):
-                report.refuse(f"MinIO's setting {setting}", "dynafs uses its own keys, and `dynafs oidc set`")
-        except Unreadable as error:
-            report.refuse("MinIO's configuration", str(error))
 
     def _plan_bucket(self, name: str) -> BucketPlan:
         try:
@@ -114,7 +112,7 @@ class Survey:
             return UNKNOWN_BUCKET
         # A bucket without settings counts only with its objects: MinIO takes any folder for one.
         if documents := [one for field in BucketSettings.__struct_fields__[1:] if (one := getattr(settings, field))]:
-            self._add_to_fingerprint(name, [*map(_comparable, documents)])
+            self._add_to_fingerprints(name, [*map(comparable, documents)])
         return plan_bucket(name, settings, self._report)
 
     def _plan_object(self, entry: Entry, bucket: BucketPlan) -> PlannedObject | None:
@@ -123,7 +121,7 @@ class Survey:
             report.note(entry.path, "this file is no object of MinIO, and is not carried")
             self.stray_count += 1
             return None
-        self._add_to_fingerprint(
+        self._add_to_fingerprints(
             entry.path.encode(errors="surrogateescape"),
             [(one.id, one.modified_ns, one.size_bytes, one.headers) for one in entry.versions],
         )
@@ -145,32 +143,13 @@ class Survey:
             self._count(name.bucket, one.source)
         return PlannedObject(name, versions)
 
+    def _add_to_fingerprints(self, *values: object) -> None:
+        self._fingerprint.add(*values)
+        self._with_users.add(*values)
+
     def _count(self, bucket: str, source: StoredVersion) -> None:
         self.version_count += 1
         self.size_bytes += source.size_bytes
         times, pick = (self._last_nulls_ms, max) if source.id == NULL_ID else (self._first_ids_ms, min)
         time_ms = max(source.modified_ns // 1_000_000, 1)
         times[bucket] = pick(times.get(bucket, time_ms), time_ms)
-
-    def _add_to_fingerprint(self, *values: object) -> None:
-        self._digest.update(_encoded(values))
-
-
-def _comparable(document: bytes) -> object:
-    try:
-        return _unordered(msgspec.json.decode(document))
-    except (msgspec.DecodeError, UnicodeError, RecursionError):  # XML
-        return document
-
-
-def _unordered(value: object) -> object:
-    """Start scripts set the same policies at each start, and MinIO then stores their lists in another order."""
-    if isinstance(value, dict):
-        return {name: _unordered(one) for name, one in value.items()}
-    if isinstance(value, list | tuple):
-        return sorted(map(_unordered, value), key=_encoded)
-    return value
-
-
-def _encoded(value: object) -> bytes:
-    return msgspec.json.encode(value, order="deterministic")

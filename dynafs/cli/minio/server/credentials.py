@@ -3,9 +3,10 @@
 import os
 from pathlib import Path
 
+from dynafs.cli.minio.importing.server_plan import Root
 from dynafs.cli.minio.server.translation import Translation
 from dynafs.cli.nodes.habits import PAIRS, REPLACEMENTS
-from dynafs.cli.nodes.provisioning import ALWAYS, MODE_VARIABLE
+from dynafs.cli.nodes.provisioning import ALWAYS, ID_VARIABLE, MODE_VARIABLE, SECRET_VARIABLE
 from dynafs.config.secret_files import read_secret
 from dynafs.core.access import check_key_id, check_secret
 from dynafs.errors import RequestInvalid
@@ -53,6 +54,11 @@ def translate_credentials(found: Translation) -> None:
     for name in (name + form for pair in given[1:] for name in pair for form in ("", "_FILE")):
         if found.take(name):
             found.ignore(name, f"{user} and {password} override it")
+
+
+def root_in(found: Translation) -> Root:
+    """Return the root's credentials, once they are translated."""
+    return Root(found.own(ID_VARIABLE), found.own(SECRET_VARIABLE))
 
 
 def _value_of(found: Translation, name: str) -> tuple[str, str]:

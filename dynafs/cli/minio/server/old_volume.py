@@ -11,13 +11,13 @@ from msgspec.structs import replace
 
 from dynafs.cli.minio.importing.report import ImportRefused, Report
 from dynafs.cli.minio.importing.room import Room
-from dynafs.cli.minio.importing.state import ImportState, begin_state, read_state
+from dynafs.cli.minio.importing.state import IMPORTER, ImportState, begin_state, read_state
 from dynafs.cli.minio.importing.survey import Survey
+from dynafs.cli.minio.server.credentials import root_in
 from dynafs.cli.minio.server.translation import Translation
 from dynafs.cli.nodes.imported import GivenDirectories
 from dynafs.cli.nodes.machine.copies import DEFAULT_MAX
 from dynafs.cli.nodes.machine.disks import DiskCalls, devices_of
-from dynafs.cli.nodes.provisioning import ID_VARIABLE
 from dynafs.cli.nodes.shared_disks import high_marks
 from dynafs.config.imported_store import STORE_FOLDER
 from dynafs.config.path_checks import exists
@@ -86,7 +86,7 @@ class OldVolume:
     def begin(self, found: Translation) -> None:
         """Create the store, unless a first look finds a reason to refuse. Raises ImportRefused, OSError."""
         report = Report()
-        survey = Survey(self.drives, found.own(ID_VARIABLE), report)
+        survey = Survey(self.drives, root_in(found), report)
         deadline_s = time.monotonic() + FIRST_LOOK_S
         is_whole = all(time.monotonic() < deadline_s for _ in survey.objects())
         report.check("`dynafs minio import DRIVE --dry-run`")
@@ -94,7 +94,9 @@ class OldVolume:
             self.room(found).check(survey)
         is_in_place = list(self.stores) == [drive / STORE_FOLDER for drive in self.drives]
         drives = [str(drive.absolute()) for drive in self.drives]
-        state = ImportState(phase="importing", drives=drives, is_in_place=is_in_place, folders=self.folders)
+        state = ImportState(
+            phase="importing", importer=IMPORTER, drives=drives, is_in_place=is_in_place, folders=self.folders
+        )
         begin_state(self.stores, state)
 
 

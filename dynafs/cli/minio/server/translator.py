@@ -54,6 +54,15 @@ def translate(options: Options, environment: Mapping[str, str]) -> tuple[Transla
     return found, directories if volume is None else list(volume.stores)
 
 
+def translate_root(environment: Mapping[str, str]) -> Translation:
+    """Return a translation of the root's credentials alone. It may have problems."""
+    found = Translation(environment)
+    apply_image_defaults(found)
+    read_variable_file(found)
+    translate_credentials(found)
+    return found
+
+
 def translate_import(
     drives: Sequence[str], stores: Sequence[Path], environment: Mapping[str, str]
 ) -> tuple[Translation, OldVolume]:
@@ -61,10 +70,7 @@ def translate_import(
 
     stores: the data directories, or none for a store in the drives.
     """
-    found = Translation(environment)
-    apply_image_defaults(found)
-    read_variable_file(found)
-    translate_credentials(found)
+    found = translate_root(environment)
     found.left.clear()
     directories = directories_of(found, drives)
     found.problems.raise_if_any()

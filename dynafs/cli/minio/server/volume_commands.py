@@ -56,15 +56,15 @@ def import_volume(
         from dynafs.cli.minio.importing.report import REPORT_FILE, Report  # noqa: PLC0415
         from dynafs.cli.minio.importing.state import read_state  # noqa: PLC0415
         from dynafs.cli.minio.importing.survey import Survey  # noqa: PLC0415
+        from dynafs.cli.minio.server.credentials import root_in  # noqa: PLC0415
         from dynafs.cli.minio.server.translator import translate_import  # noqa: PLC0415
         from dynafs.cli.nodes.imported import ONLY_VARIABLE, GivenDirectories, present_state  # noqa: PLC0415
-        from dynafs.cli.nodes.provisioning import ID_VARIABLE  # noqa: PLC0415
 
     with _exiting_on_errors():
         found, volume = translate_import(drives, to or [], os.environ)
         if dry_run:
             report = Report(out.say)
-            survey = Survey(volume.drives, found.own(ID_VARIABLE), report)
+            survey = Survey(volume.drives, root_in(found), report)
             for _ in survey.objects():
                 pass
             report.say(f"the volume has {survey.summary}; {volume.room(found).describe(survey)}")
@@ -95,7 +95,9 @@ def remove_volume(connection: Connection, context: typer.Context, yes: YesOption
     with loading_modules():
         from dynafs.cli.minio.importing.removal import Verification, begin_removal, remove_files  # noqa: PLC0415
         from dynafs.cli.minio.importing.state import read_state, traces_in  # noqa: PLC0415
+        from dynafs.cli.minio.server.credentials import root_in  # noqa: PLC0415
         from dynafs.cli.minio.server.old_volume import located  # noqa: PLC0415
+        from dynafs.cli.minio.server.translator import translate_root  # noqa: PLC0415
 
     if (data := data_directory(context, os.environ)) is None:
         fail("name the store, as in: dynafs minio remove --data /data", EXIT_USAGE)
@@ -105,7 +107,7 @@ def remove_volume(connection: Connection, context: typer.Context, yes: YesOption
         stores, state = located(data, state)
         verification = None
         if traces := traces_in(state.paths):
-            verification = Verification(state)
+            verification = Verification(state, root_in(translate_root(os.environ)))
             connection.talk(verification.run)
             _show(verification)
         elif not state.removing:
