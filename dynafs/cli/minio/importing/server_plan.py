@@ -7,8 +7,11 @@ import msgspec
 from dynafs.cli.minio.importing.fingerprints import Fingerprint, unordered
 from dynafs.cli.minio.importing.report import Report
 from dynafs.cli.minio.importing.users import NO_USERS, keys_of, read_users
+from dynafs.cli.minio.importing.users_1_1_0 import users_as_in_1_1_0
 from dynafs.minio_volume import Unreadable, Volume
 from dynafs.minio_volume.settings import access_settings
+
+__all__ = ["Root", "ServerPlan", "ServerRecord", "users_as_in_1_1_0"]
 
 
 class Root(NamedTuple):
@@ -46,12 +49,3 @@ class ServerPlan:
     def changes_since(self, record: ServerRecord) -> str:
         """Return a text that identifies what MinIO has changed since a record was made, empty for nothing."""
         return "" if record == self.record else self.record.fingerprint
-
-
-def users_as_in_1_1_0(volume: Volume) -> object:
-    """Return what release 1.1.0 has added to its fingerprint for the users, None for nothing."""
-    try:
-        users = read_users(volume)
-    except Unreadable:
-        return None
-    return None if users == NO_USERS else unordered(msgspec.to_builtins(users))
