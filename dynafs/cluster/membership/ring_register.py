@@ -48,6 +48,7 @@ from dynafs.local.storage.directory import (
     WIRE_7_SETTINGS_FORMAT,
     WIRE_8_SETTINGS_FORMAT,
     WIRE_10_SETTINGS_FORMAT,
+    WIRE_13_SETTINGS_FORMAT,
 )
 from dynafs.local.storage.index.stored import decode_stored
 
@@ -427,6 +428,8 @@ async def store_ring_state(store: Store, state: RingState) -> None:
         await store.progress.raise_format(WIRE_10_SETTINGS_FORMAT)
     if state.has_wire_12:
         await store.progress.raise_format(IMPORTED_VERSIONS_FORMAT)
+    if state.has_wire_13:
+        await store.progress.raise_format(WIRE_13_SETTINGS_FORMAT)
     await store.put_fact(STATE_FACT, encode_ring_state(state))
 
 

@@ -39,7 +39,7 @@ _FLAGS_IN_EVERY_MARK = (
     "has_wire_8",
 )
 #: The flags of a state that no decision clears. Each switches a guard on, or keeps out nodes that lack one.
-LASTING_FLAGS = (*_FLAGS_IN_EVERY_MARK, "has_wire_10", "has_wire_12")
+LASTING_FLAGS = (*_FLAGS_IN_EVERY_MARK, "has_wire_10", "has_wire_12", "has_wire_13")
 
 
 class Relation(Enum):

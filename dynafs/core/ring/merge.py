@@ -22,7 +22,7 @@ The fields are merged as follows:
       has_raised_n, has_used_code,
       has_wire_6, has_wire_7,
       has_wire_8, has_wire_10,
-      has_wire_12
+      has_wire_12, has_wire_13
     expelled nodes and keys           those of both sides, unless an operator chooses against a recovery. Two gossip
                                       salts give a third
     pinned keys                       those of both sides, the prevailing side's first; none of a guess

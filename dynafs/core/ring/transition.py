@@ -91,7 +91,8 @@ class RingState:
     has_policies: whether a bucket or key ever got an access policy, or is about to.
     has_used_code: whether a ring ever had fragment holders, or is about to.
     has_wire_6: whether another feature of wire version 6 was ever turned on, or is about to be (`wire.features`).
-    has_wire_7, has_wire_8, has_wire_10, has_wire_12: the same for these wire versions. Each implies those before it.
+    has_wire_7, has_wire_8, has_wire_10, has_wire_12, has_wire_13: the same for these wire versions. Each implies those
+        before it.
     is_forced: whether the pulls of this moving ring may fill disks beyond the soft mark.
     away: the members that are out or returning.
     home: the ring as it was before the first member in `Ring.vacated` was vacated.
@@ -124,6 +125,7 @@ class RingState:
     has_wire_8: bool = False
     has_wire_10: bool = False
     has_wire_12: bool = False
+    has_wire_13: bool = False
     descent: tuple[Ancestor, ...] = field(default=(), repr=False, compare=False)
     unmet: tuple[str, ...] = field(default=(), compare=False)
 
@@ -215,6 +217,10 @@ class RingState:
     def with_wire_12(self) -> "RingState":
         """Return the state in which the features of wire version 12 may be turned on."""
         return replace(self.with_wire_10(), has_wire_12=True)
+
+    def with_wire_13(self) -> "RingState":
+        """Return the state in which the features of wire version 13 may be turned on."""
+        return replace(self.with_wire_12(), has_wire_13=True)
 
     def with_store_keys(self, store_keys: StoreKeys) -> "RingState":
         """Return the state with other store keys, which nodes before wire version 7 would drop."""

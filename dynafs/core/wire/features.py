@@ -74,6 +74,7 @@ HAS_WIRE_7 = RingFlag(7, attrgetter("has_wire_7"), RingState.with_wire_7)
 HAS_WIRE_8 = RingFlag(8, attrgetter("has_wire_8"), RingState.with_wire_8)
 HAS_WIRE_10 = RingFlag(10, attrgetter("has_wire_10"), RingState.with_wire_10)
 HAS_WIRE_12 = RingFlag(12, attrgetter("has_wire_12"), RingState.with_wire_12)
+HAS_WIRE_13 = RingFlag(13, attrgetter("has_wire_13"), RingState.with_wire_13)
 
 POLICIES = GatedFeature("a policy", HAS_POLICIES)
 #: See `Policy.new_feature`.
@@ -94,6 +95,7 @@ GIVING_UP_KEYS = GatedFeature("giving up a master key", HAS_WIRE_8)
 STORE_KEY_SETS = GatedFeature("store keys of a replaced ring", HAS_WIRE_8)
 CHANGED_QUORUMS = GatedFeature("a change of quorums", HAS_WIRE_10)
 IMPORTED_VERSIONS = GatedFeature("an imported version", HAS_WIRE_12)
+MINIO_RULES = GatedFeature("a bucket with MinIO's rules for policies", HAS_WIRE_13)
 
 # The ring change or switch that turns one of these on also makes the ring state keep older nodes out.
 RAISED_COPIES = Feature("a raised number of replicas", 5)

@@ -32,9 +32,9 @@ from dynafs.errors import RemoteProtocolError
 #: Of the messages this node sends. Raised when nodes before it would not understand new ones; such messages declare the
 #: first version that has them (`Message.since`). Fields may be appended to messages at any time: nodes without them
 #: ignore them, nodes that miss them take their default.
-WIRE_VERSION = 12
+WIRE_VERSION = 13
 #: Versions that work together, so that nodes can be updated one after another.
-VERSIONS_APART_MAX = 7
+VERSIONS_APART_MAX = 8
 UPGRADE_IN_STEPS = "upgrade through a release in between, or stop all nodes first (see the upgrade notes)"
 #: Nodes of version 5 refuse a hello that is more than one version from theirs. So an encoded hello names at most this
 #: version, and a later one in a field that those nodes ignore.

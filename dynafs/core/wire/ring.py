@@ -37,7 +37,17 @@ WIRE_8_FORMAT = 5
 WIRE_10_FORMAT = 6
 #: Nodes before wire version 12 refuse it; they would misread imported versions.
 WIRE_12_FORMAT = 7
-_LATER_FORMATS = (VARIABLE_N_FORMAT, CODE_FORMAT, WIRE_7_FORMAT, WIRE_8_FORMAT, WIRE_10_FORMAT, WIRE_12_FORMAT)
+#: Nodes before wire version 13 refuse it; they would read the policies of marked buckets by Amazon's rules.
+WIRE_13_FORMAT = 8
+_LATER_FORMATS = (
+    VARIABLE_N_FORMAT,
+    CODE_FORMAT,
+    WIRE_7_FORMAT,
+    WIRE_8_FORMAT,
+    WIRE_10_FORMAT,
+    WIRE_12_FORMAT,
+    WIRE_13_FORMAT,
+)
 STATE_SIZE_BYTES_MAX = 4 << 20
 MEMBERS_MAX = 4096
 _OWNER_SIZE_BYTES = 2
@@ -111,6 +121,7 @@ class _PackedState(msgspec.Struct, array_like=True):
     given_up: tuple[str, ...] = ()
     has_wire_10: bool = False
     has_wire_12: bool = False
+    has_wire_13: bool = False
 
 
 _decoder = msgspec.msgpack.Decoder(_PackedState)
@@ -118,6 +129,8 @@ _decoder = msgspec.msgpack.Decoder(_PackedState)
 
 def wire_version_min(state: RingState) -> int:
     """Return the oldest wire version whose nodes would not damage the data of this cluster, 0 for any."""
+    if state.has_wire_13:
+        return features.HAS_WIRE_13.since
     if state.has_wire_12:
         return features.HAS_WIRE_12.since
     if state.has_wire_10:
@@ -164,12 +177,15 @@ def encode_ring_state(state: RingState) -> bytes:
         unmet=state.unmet,
         has_wire_10=state.has_wire_10,
         has_wire_12=state.has_wire_12,
+        has_wire_13=state.has_wire_13,
     )
     return wrap(_format_of(state), msgspec.msgpack.encode(packed))
 
 
 def _format_of(state: RingState) -> int:
     """The result must never change for a state that a release can store, because decoding checks it."""
+    if state.has_wire_13:
+        return WIRE_13_FORMAT
     if state.has_wire_12:
         return WIRE_12_FORMAT
     if state.has_wire_10:
@@ -226,6 +242,7 @@ def _unpack_state(packed: _PackedState) -> RingState:
         unmet=packed.unmet,
         has_wire_10=packed.has_wire_10,
         has_wire_12=packed.has_wire_12,
+        has_wire_13=packed.has_wire_13,
     )
 
 

@@ -91,10 +91,12 @@ WIRE_8_SETTINGS_FORMAT = 7
 WIRE_10_SETTINGS_FORMAT = 8
 #: Versions may have an origin, which earlier versions would show as metadata, and an alias, which they would not find.
 IMPORTED_VERSIONS_FORMAT = 9
+#: Records may have settings of wire version 13, such as the mark of an imported bucket.
+WIRE_13_SETTINGS_FORMAT = 10
 #: The format of a new directory.
 FIRST_FORMAT = 1
 #: The highest format that this version reads.
-DIRECTORY_FORMAT = IMPORTED_VERSIONS_FORMAT
+DIRECTORY_FORMAT = WIRE_13_SETTINGS_FORMAT
 GENERATION_SIZE_BYTES = 4
 PRIVATE_DIRECTORY = 0o700
 OTHERS = 0o077

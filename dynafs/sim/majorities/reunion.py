@@ -45,6 +45,7 @@ def guards_of(state: RingState) -> set[str]:
         "wire version 7": state.has_wire_7,
         "wire version 10": state.has_wire_10,
         "wire version 12": state.has_wire_12,
+        "wire version 13": state.has_wire_13,
         "encryption": state.store_keys.current_id > 0,
         "encryption for all": state.store_keys.is_for_all,
     }

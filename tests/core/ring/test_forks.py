@@ -114,6 +114,7 @@ def test_flag_of_wire_version_10_tells_states_apart_and_survives_their_merge():
     assert relation(flagged, to=other) is Relation.FORKED
     assert merged(other, flagged).has_wire_10
     assert merged(other, decided(FIRST, RingState.with_wire_12)).has_wire_12
+    assert merged(other, decided(FIRST, RingState.with_wire_13)).has_wire_13
 
 
 def test_state_equals_its_decoded_copy_with_whole_weights():

@@ -56,6 +56,7 @@ def test_contradictory_state_is_rejected(ring, step, next_ring, epoch_max, probl
         ("with_wire_8", {**WIRE_7, "has_wire_8": True}),
         ("with_wire_10", {**WIRE_7, "has_wire_8": True, "has_wire_10": True}),
         ("with_wire_12", {**WIRE_7, "has_wire_8": True, "has_wire_10": True, "has_wire_12": True}),
+        ("with_wire_13", {**WIRE_7, **{f"has_wire_{version}": True for version in (8, 10, 12, 13)}}),
     ],
 )
 def test_decision_takes_the_next_version_and_changes_only_its_own_fields(step, changes):

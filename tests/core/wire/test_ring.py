@@ -100,6 +100,7 @@ def test_states_with_a_raised_n_have_a_format_that_earlier_nodes_refuse() -> Non
         (5, moving.with_wire_8()),
         (6, moving.with_wire_10()),
         (7, moving.with_wire_12()),
+        (8, moving.with_wire_13()),
     ],
 )
 def test_any_damage_to_the_format_byte_is_detected(number: int, state: RingState) -> None:
