@@ -4,41 +4,20 @@ import zipfile
 import zlib
 from datetime import datetime
 from pathlib import Path
-from typing import Annotated, Literal, NamedTuple, TypeVar
+from typing import Annotated, NamedTuple, TypeVar
 
 import msgspec
 
 from dynafs.config.path_checks import is_file
+from dynafs.core.access.minio.documents import MinioPolicy
 
 T = TypeVar("T")
 #: For the archive, and for each file in it after decompression.
 SIZE_BYTES_MAX = 16 << 20
 
-Names = str | list[str] | None
-Value = str | bool | int | float
-
 
 class ArchiveInvalid(ValueError):
     """The file is not an export that can be imported. The message contains no secret."""
-
-
-class MinioStatement(msgspec.Struct, rename="pascal", forbid_unknown_fields=True):
-    """A policy statement. An unknown field might restrict it, so none is ignored."""
-
-    effect: Literal["Allow", "Deny"]
-    sid: str = ""
-    action: Names = None
-    not_action: Names = None
-    resource: Names = None
-    not_resource: Names = None
-    condition: dict[str, dict[str, Value | list[Value]]] | None = None
-
-
-class MinioPolicy(msgspec.Struct, rename="pascal"):
-    """A named policy, or that of a service account."""
-
-    statement: list[MinioStatement] | None
-    version: str = ""
 
 
 class User(msgspec.Struct, rename="camel"):

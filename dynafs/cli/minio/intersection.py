@@ -6,7 +6,7 @@ from functools import cache
 from ipaddress import ip_network
 from itertools import product
 
-from dynafs.cli.minio.statements import Condition, Note, Patterns, Statement, expanded
+from dynafs.core.access.minio.statements import Condition, Note, Patterns, Statement, expanded
 
 #: Two patterns with many wildcards can overlap in exponentially many ways.
 OVERLAPS_MAX = 32

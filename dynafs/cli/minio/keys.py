@@ -8,9 +8,9 @@ from functools import partial
 from dynafs.api.spec import KeySpec
 from dynafs.cli.minio.archive import Archive, Attachment, ServiceAccount, User
 from dynafs.cli.minio.intersection import intersect
-from dynafs.cli.minio.statements import Statement, policy_text
-from dynafs.cli.minio.translation import translate
 from dynafs.core.access.key import ANONYMOUS_ID, DISABLED_UNIX_MS, NAME_SIZE_MAX, ROOT_KEY, check_key_id, check_secret
+from dynafs.core.access.minio.statements import Statement, policy_text
+from dynafs.core.access.minio.translation import translate
 from dynafs.errors import PolicyInvalid, RequestInvalid
 
 #: Begins the name of every imported key. Other keys are never overwritten.

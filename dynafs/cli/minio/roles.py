@@ -5,9 +5,9 @@ from functools import partial
 
 from dynafs.api.oidc import RoleSpec
 from dynafs.cli.minio.archive import Archive
-from dynafs.cli.minio.statements import Statement, policy_text
-from dynafs.cli.minio.translation import translate
 from dynafs.core.access.key import ANONYMOUS_ID, NAME_SIZE_MAX, ROOT_KEY, check_key_id
+from dynafs.core.access.minio.statements import Statement, policy_text
+from dynafs.core.access.minio.translation import translate
 from dynafs.errors import PolicyInvalid, RequestInvalid
 
 #: Begins the name of every imported role. Other roles are never overwritten.

@@ -7,10 +7,11 @@ from typing import Annotated, TypeVar
 import msgspec
 
 from dynafs.api.spec import KeySpec
-from dynafs.cli.minio.archive import Archive, Attachment, Group, MinioPolicy, MinioStatement, ServiceAccount, User
+from dynafs.cli.minio.archive import Archive, Attachment, Group, ServiceAccount, User
 from dynafs.cli.minio.importing.report import Report
 from dynafs.cli.minio.keys import KeyImport
 from dynafs.core.access.key import FIRST_KEY_ID, FIRST_KEY_NAME
+from dynafs.core.access.minio.documents import MinioPolicy, MinioStatement
 from dynafs.minio_volume import Unreadable, Volume
 from dynafs.minio_volume.settings import documents
 

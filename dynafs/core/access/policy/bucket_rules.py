@@ -1,17 +1,24 @@
 """What a bucket's settings say about access."""
 
 from collections.abc import Mapping
-from typing import NamedTuple
+from contextlib import suppress
+from functools import lru_cache
+from typing import NamedTuple, get_args
 
 import msgspec
 
-from dynafs.core.access.policy.parser import stored_policy
+from dynafs.core.access.minio.marks import UNMARKED, Mark, PolicyRules, parse_bucket_policy
+from dynafs.core.access.policy.parser import stored_policy, unreadable_policy
 from dynafs.core.access.policy.statements import Policy
 from dynafs.core.files import acls
 from dynafs.core.files.acl_controls import switches_of
+from dynafs.errors import PolicyInvalid
 
 #: The bucket's setting with the text of its policy, as a JSON string.
 POLICY = "access_policy"
+#: The settings with the fields of its `Mark`, in the same form. A mark that was lifted stays, as "amazon".
+POLICY_RULES = "policy_rules"
+MINIO_POLICY = "minio_policy"
 
 
 class BucketRules(NamedTuple):
@@ -55,11 +62,29 @@ def policy_text(settings: Mapping[str, str], name: str = POLICY) -> str:
     return msgspec.json.decode(settings.get(name, '""'), type=str)
 
 
+def mark_of(settings: Mapping[str, str]) -> Mark:
+    """Return the mark in a bucket's settings."""
+    if POLICY_RULES not in settings:
+        return UNMARKED
+    return Mark(msgspec.json.decode(settings[POLICY_RULES]), policy_text(settings, MINIO_POLICY))
+
+
+@lru_cache(maxsize=4096)
+def _marked_policy(text: str, bucket: str, mark: Mark) -> Policy:
+    """Like `stored_policy`, under a mark."""
+    with suppress(PolicyInvalid):
+        if mark.rules in get_args(PolicyRules):
+            return parse_bucket_policy(text, bucket, mark, is_stored=True)
+    return unreadable_policy(text)
+
+
 def rules_of(bucket: str, settings: Mapping[str, str]) -> BucketRules:
     """Return the rules in a bucket's settings."""
     rules = NO_RULES
     if POLICY in settings:
-        policy = stored_policy(policy_text(settings), bucket)
+        text = policy_text(settings)
+        mark = mark_of(settings)
+        policy = stored_policy(text, bucket) if mark is UNMARKED else _marked_policy(text, bucket, mark)
         rules = BucketRules(policy, "RestrictPublicBuckets" in switches_of(settings))
     if acls.SETTING in settings:
         rules = rules._replace(file_acls=acls.mode_of(settings), acl_block=acls.block_of(settings))

@@ -17,6 +17,17 @@ class Element(NamedTuple):
     value: object
     at: tuple[str | int, ...] = ()
 
+    @classmethod
+    def of(cls, value: object) -> "Element":
+        """Return the element of a decoded JSON value."""
+        return cls(json.loads(json.dumps(value), object_pairs_hook=tuple))
+
+    def plain(self) -> object:
+        """Undo `of`."""
+        if isinstance(self.value, tuple):
+            return {name: Element(value).plain() for name, value in self.value}
+        return [Element(one).plain() for one in self.value] if isinstance(self.value, list) else self.value
+
     def refuse(self, reason: str) -> NoReturn:
         """Raise PolicyInvalid for this place."""
         raise PolicyInvalid(reason, self.at) from None
@@ -62,11 +73,11 @@ class Element(NamedTuple):
         return json.dumps(self.value) if isinstance(self.value, int | float) else self.text()
 
 
-def read_document(document: str | bytes) -> tuple[str, Element]:
+def read_document(document: str | bytes, size_bytes_max: int = POLICY_SIZE_BYTES_MAX) -> tuple[str, Element]:
     """Return the text without a byte order mark, and its root. Raises PolicyInvalid."""
     data = document.encode(errors="surrogatepass") if isinstance(document, str) else document
-    if len(data) > POLICY_SIZE_BYTES_MAX:
-        raise PolicyInvalid(f"it has {len(data)} bytes; the limit is {POLICY_SIZE_BYTES_MAX}")
+    if len(data) > size_bytes_max:
+        raise PolicyInvalid(f"it has {len(data)} bytes; the limit is {size_bytes_max}")
     if b"\0" in data[:4]:
         raise PolicyInvalid("it looks like UTF-16 or UTF-32; save it as UTF-8")
     try:

@@ -29,7 +29,17 @@ MIXED_PATTERNS_SIZE_MAX = 1024
 VERSION = "2012-10-17"
 OLD_VERSION = "2008-10-17"
 ARN_START = "arn:aws:s3:::"
-_FIELDS = ("Sid", "Effect", "Principal", "NotPrincipal", "Action", "NotAction", "Resource", "NotResource", "Condition")
+STATEMENT_FIELDS = (
+    "Sid",
+    "Effect",
+    "Principal",
+    "NotPrincipal",
+    "Action",
+    "NotAction",
+    "Resource",
+    "NotResource",
+    "Condition",
+)
 #: Twelve digits alone are an account of Amazon.
 _USER = re.compile(r"(?![0-9]{12}$)(?:arn:aws:iam::[0-9]*:user/)?(?!anonymous$)([^\s*?:/$]{1,128})")
 #: A cluster has no account number. Zeros are what tools write for none.
@@ -66,7 +76,7 @@ def parse_policy(
     items = fields["Statement"].items()
     if len(items) > STATEMENTS_MAX:
         fields["Statement"].refuse(f"there are {len(items)} statements; the limit is {STATEMENTS_MAX}")
-    parser = _Parser(
+    parser = StatementParser(
         bucket, has_variables=header.get("Version") == VERSION, is_stored=is_stored, skips_principals=skips_principals
     )
     statements = [parser.statement(index, one) for index, one in enumerate(items) if not (is_session and _is_void(one))]
@@ -79,9 +89,14 @@ def stored_policy(text: str, bucket: str | None = None) -> Policy:
     try:
         return parse_policy(text, bucket, is_stored=True)
     except PolicyInvalid:
-        everything = per_user(["*"], patterns_for)
-        denial = Statement(0, "UnreadablePolicy", is_deny=True, actions=POLICY_ACTIONS, resources=everything)
-        return Policy(text, [denial], is_readable=False)
+        return unreadable_policy(text)
+
+
+def unreadable_policy(text: str) -> Policy:
+    """Return a policy that denies everything, in place of one that cannot be compiled."""
+    everything = per_user(["*"], patterns_for)
+    denial = Statement(0, "UnreadablePolicy", is_deny=True, actions=POLICY_ACTIONS, resources=everything)
+    return Policy(text, [denial], is_readable=False)
 
 
 @lru_cache(maxsize=4096)
@@ -93,7 +108,7 @@ def session_policy(text: str) -> Policy:
 def _is_void(statement: Element) -> bool:
     """Return whether a statement can match no request: it is about KMS alone, or allows something on no resource.
     Catalogs generate these for sessions. In a policy that a person writes, they are more likely mistakes."""
-    fields = statement.fields(_FIELDS)
+    fields = statement.fields(STATEMENT_FIELDS)
     effect = fields["Effect"].text() if "Effect" in fields else ""
     if effect not in ("Allow", "Deny") or "Action" not in fields or "NotAction" in fields:
         return False
@@ -102,10 +117,12 @@ def _is_void(statement: Element) -> bool:
     return effect == "Allow" and fields.keys().isdisjoint(("Resource", "NotResource"))
 
 
-class _Parser:
+class StatementParser:
     """Compiles the statements of one policy."""
 
-    def __init__(self, bucket: str | None, *, has_variables: bool, is_stored: bool, skips_principals: bool) -> None:
+    def __init__(
+        self, bucket: str | None, *, has_variables: bool = True, is_stored: bool = False, skips_principals: bool = False
+    ) -> None:
         self._bucket = bucket
         self._has_variables = has_variables
         self._is_stored = is_stored
@@ -114,12 +131,13 @@ class _Parser:
         self.new_feature = ""
 
     def statement(self, index: int, element: Element) -> Statement:
-        fields = element.fields(_FIELDS)
+        """Compile the next statement. Raises PolicyInvalid."""
+        fields = element.fields(STATEMENT_FIELDS)
         effect = fields.get("Effect") or element.refuse("Effect is missing")
         if effect.text() not in ("Allow", "Deny"):
             effect.refuse(f"{effect.text()[:100]!r} is neither Allow nor Deny")
-        named = _either(element, fields, "Action").items()
-        places = _either(element, fields, "Resource").items()
+        named = either(element, fields, "Action").items()
+        places = either(element, fields, "Resource").items()
         for one in named:
             self._count_wildcards(one)
             if names_like(one.text()) <= _NEW_ACTIONS:  # those of STS match no name
@@ -145,7 +163,7 @@ class _Parser:
             is_by_start="Resource" in fields and all(one == f"{fixed_start(one)}*" for one in resources),
         )
         if self._bucket is not None and "Action" in fields and "Resource" in fields:
-            _check_targets(named, {target for one in resources for target in _targets(one, self._bucket)})
+            _check_targets(named, {target for one in resources for target in targets_of(one, self._bucket)})
         return statement
 
     def _principals(self, element: Element, fields: Mapping[str, Element]) -> frozenset[str]:
@@ -154,7 +172,7 @@ class _Parser:
             if given := principal or fields.get("NotPrincipal"):
                 given.refuse("the policy of a key applies to that key, and names no principal")
             return EVERYONE
-        given = _either(element, fields, "Principal")
+        given = either(element, fields, "Principal")
         if "NotPrincipal" in fields and fields["Effect"].value == "Allow":
             given.refuse("NotPrincipal needs the effect Deny; with Allow it would make the bucket public")
         if given.value == "*":
@@ -171,7 +189,7 @@ class _Parser:
         if text != "*" and (not text.startswith(ARN_START) or text.partition("/")[0] == ARN_START):
             element.refuse(f"{text[:100]!r} is not a resource such as {ARN_START}BUCKET/*")
         resource = text.removeprefix(ARN_START)
-        if self._bucket is not None and not _targets(resource, self._bucket):
+        if self._bucket is not None and not targets_of(resource, self._bucket):
             element.refuse(f"{text[:100]!r} names neither bucket {self._bucket} nor objects in it")
         return resource
 
@@ -205,7 +223,8 @@ class _Parser:
                 element.refuse(f"patterns with both * and ? may have {MIXED_PATTERNS_SIZE_MAX} characters in all")
 
 
-def _either(element: Element, fields: Mapping[str, Element], name: str) -> Element:
+def either(element: Element, fields: Mapping[str, Element], name: str) -> Element:
+    """Return a field of a statement, or its negation. Raises PolicyInvalid unless there is exactly one of them."""
     found = [fields[one] for one in (name, f"Not{name}") if one in fields]
     if len(found) != 1:
         element.refuse(f"{name} and Not{name} exclude each other" if found else f"{name} is missing")
@@ -242,7 +261,7 @@ def _allows_listening(element: Element) -> bool:
     return name in ("*", "s3:*") or name.startswith("s3:listen")
 
 
-def _targets(resource: str, bucket: str) -> list[str]:
+def targets_of(resource: str, bucket: str) -> list[str]:
     """Return the kinds of `Action.target` that a resource can match in a bucket, for some user."""
     pattern = Pattern(re.sub(r"\$\{\w[^}]*\}", "*", resource))
     kinds = ["file"] if pattern.may_extend(f"{bucket}/") else []

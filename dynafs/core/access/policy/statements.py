@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
+from typing import Literal
 
 from dynafs.core.access.actions import Action
 from dynafs.core.access.policy.condition_keys import EXISTING_TAG, GROUPS, SOME_GROUPS
@@ -25,6 +26,8 @@ class Statement:
     starts, needle: every resource that it applies to begins with one of the starts and contains the needle. This lets
         most statements be skipped without a call.
     is_by_start: whether beginning with one of the starts is also sufficient.
+    audience: whether it applies only to callers with a key, or only to those without; see `minio.marks`.
+    unless: it does not apply to a request that one of these applies to.
     """
 
     index: int
@@ -39,6 +42,8 @@ class Statement:
     starts: tuple[str, ...] = ("",)
     needle: str = ""
     is_by_start: bool = False
+    audience: Literal["", "keys", "strangers"] = ""
+    unless: Sequence["Statement"] = ()
 
     @property
     def is_public(self) -> bool:
@@ -48,12 +53,14 @@ class Statement:
     @property
     def reads_file_tags(self) -> bool:
         """Whether it depends on the tags of the stored file."""
-        return any(one.key.startswith(EXISTING_TAG) for one in self.conditions)
+        return any(test.key.startswith(EXISTING_TAG) for one in (self, *self.unless) for test in one.conditions)
 
     def matches(self, facts: ConditionFacts) -> bool | None:
         """Return whether it applies to a request for one of its actions, None if that is not known yet."""
         names = facts.denied_as if self.is_deny and not self.excludes_principals else facts.names
         if self.principals.isdisjoint(names) != self.excludes_principals:
+            return False
+        if self.audience and (self.audience == "keys") != bool(facts.user):
             return False
         if facts.resource is None:
             found = self.resources(facts.user).matches_below(f"{facts.request.bucket}/")
@@ -63,6 +70,20 @@ class Statement:
             found = self.resources(facts.user).matches(facts.resource)
         if found is self.excludes_resources:
             return False
+        if self.conditions:
+            holds = self._meets_conditions(facts)
+            if holds is False:
+                return False
+            found = None if holds is None else found
+        for other in self.unless:
+            applies = facts.request.action in other.actions and other.matches(facts)
+            if applies:
+                return False
+            found = None if applies is None else found
+        return None if found is None else True
+
+    def _meets_conditions(self, facts: ConditionFacts) -> bool | None:
+        found: bool | None = True
         for condition in self.conditions:
             values = facts[condition.key]
             if values is None:
@@ -75,7 +96,7 @@ class Statement:
                     return False
             elif not _holds(condition, tuple(values), facts.user):
                 return False
-        return None if found is None else True
+        return found
 
     def _holds_for_some(self, condition: Condition, known: Sequence[str], facts: ConditionFacts) -> bool:
         """Return whether a condition counts as met when only some of the caller's groups are known.
@@ -107,13 +128,24 @@ class Policy:
     text: the document as it was given.
     is_readable: whether the text could be parsed, so that the statements are really its own.
     new_feature: names something in it that 0.2.0 cannot parse, and would take for a Deny of everything.
+    plain_text: the same JSON with the names of its fields in Amazon's spelling.
+    is_minio: whether it was compiled by MinIO's rules, so that Amazon's may refuse the text.
     """
 
     def __init__(
-        self, text: str, statements: Sequence[Statement], *, is_readable: bool = True, new_feature: str = ""
+        self,
+        text: str,
+        statements: Sequence[Statement],
+        *,
+        is_readable: bool = True,
+        new_feature: str = "",
+        plain_text: str = "",
+        is_minio: bool = False,
     ) -> None:
         self.new_feature = new_feature
         self.text = text
+        self.plain_text = plain_text or text
+        self.is_minio = is_minio
         self.statements = statements
         self.is_readable = is_readable
         self.is_public = any(one.is_public for one in statements)

@@ -44,7 +44,9 @@ def openings(bucket: str, policy: Policy) -> list[Opening]:
     if not policy.is_readable:  # it denies everything, and its text has other statements
         return []
     found = []
-    for statement, written in zip(policy.statements, _listed(json.loads(policy.text)["Statement"]), strict=True):
+    listed = _listed(json.loads(policy.plain_text)["Statement"])
+    for statement in policy.statements:
+        written = listed[statement.index]
         if actions := dict.fromkeys(one.permission for one in _visitor_actions(bucket, statement)):
             resources = [one.removeprefix(ARN_START) for one in resolvable(_listed(written.get("Resource", "*")), "")]
             found.append(Opening(statement, written, resources, [*actions]))
@@ -76,17 +78,19 @@ def for_keys_only(bucket: str, policy: Policy) -> tuple[str, set[int]]:
     """Return the text of a policy without its `openings`, and the indexes of those that it has lost altogether.
 
     An opening gets the condition that the caller has a key. It is removed if it admits no key, and all are if the
-    policy has no room for the conditions. The text is empty if no statement remains.
+    policy has no room for the conditions, or follows MinIO's rules. The text is empty if no statement remains.
     """
-    document = json.loads(policy.text)
+    document = json.loads(policy.plain_text)
     statements = dict(enumerate(_listed(document["Statement"])))
     narrowed = {one.statement.index: _needing_key(one.written) for one in openings(bucket, policy)}
     text = _text(document, statements | narrowed)
-    if len(text.encode()) > POLICY_SIZE_BYTES_MAX:
+    if policy.is_minio or len(text.encode()) > POLICY_SIZE_BYTES_MAX:
         narrowed = dict.fromkeys(narrowed)
         text = _text(document, statements | narrowed)
     removed = {index for index, one in narrowed.items() if one is None}
-    return text and parse_policy(text, bucket, is_stored=True).text, removed
+    if text and not policy.is_minio:
+        parse_policy(text, bucket, is_stored=True)
+    return text, removed
 
 
 def _needing_key(written: dict[str, Any]) -> dict[str, Any] | None:

@@ -10,9 +10,10 @@ from typing import NoReturn
 import msgspec
 from aiohttp import web
 
+from dynafs.api.headers import POLICY_RULES
 from dynafs.core.access import BucketRight, Right
 from dynafs.core.access.policy import parse_policy
-from dynafs.core.access.policy.bucket_rules import policy_text
+from dynafs.core.access.policy.bucket_rules import mark_of, policy_text
 from dynafs.core.access.policy.visitors import opens_files
 from dynafs.core.access.rights import given_by
 from dynafs.core.files.acl_controls import LEGACY_POLICY
@@ -56,7 +57,10 @@ class PolicyOperations:
             text = legacy if is_current else msgspec.json.encode(policy_for(rights, bucket)).decode()
         if not text:
             raise S3Error("NoSuchBucketPolicy", "The bucket policy does not exist")
-        return ReadyResponse(200, {"Content-Type": "application/json"}, text.encode())
+        headers = {"Content-Type": "application/json"}
+        if (rules := mark_of(settings).rules) != "amazon":
+            headers[POLICY_RULES] = rules
+        return ReadyResponse(200, headers, text.encode())
 
     async def show_status(self, call: S3Call) -> web.StreamResponse:
         """Show whether the bucket is public."""

@@ -4,10 +4,19 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 
-from dynafs.cli.minio.archive import MinioPolicy, MinioStatement, Names, Value
-from dynafs.cli.minio.conditions import with_conditions
-from dynafs.cli.minio.statements import ARN, Condition, Note, Patterns, Statement, expanded, is_supported
 from dynafs.core.access import Action
+from dynafs.core.access.minio.conditions import with_conditions
+from dynafs.core.access.minio.documents import MinioPolicy, MinioStatement, Names, Value
+from dynafs.core.access.minio.statements import (
+    ARN,
+    Condition,
+    Note,
+    Patterns,
+    Statement,
+    expanded,
+    is_supported,
+    without_user,
+)
 
 _ACTIONS = frozenset(one.permission for one in Action if one.permission.startswith("s3:"))
 _BUCKET_ACTIONS = _ACTIONS - {one.permission for one in Action if one.target == "file"}
@@ -22,9 +31,13 @@ _CHECKED_AS: Mapping[str, str] = {
     "s3:GetBucketAcl": "s3:GetBucketPolicy",
     "s3:PutBucketAcl": "s3:PutBucketPolicy",
 }
+#: {action: one that MinIO checks besides}
+_ALSO_CHECKED = dict.fromkeys(("s3:GetObjectAttributes", "s3:GetObjectVersionAttributes"), "s3:GetObject")
+_NEEDED = {**_CHECKED_AS, **_ALSO_CHECKED}
 #: Only a Deny of these has an effect, and it needs no resource.
 _SESSIONS = frozenset({"sts:AssumeRole", "sts:*"})
 _VARIABLE = re.compile(r"\$\{[^${}]*\}")
+_ONE_FILE = re.compile(r"[^*?/]+/[^*?]*[^*?/]")
 _ALL_FILES = re.compile(r"([^/]+)/\**")
 
 
@@ -32,16 +45,17 @@ def translate(name: str, policy: MinioPolicy, note: Note) -> list[Statement]:
     """Return the statements of a policy that have an effect in dynafs."""
     found = []
     for given in policy.statement or ():
-        if given.effect == "Deny" and (named := _SESSIONS.intersection(_texts(given.action))):
+        if given.effect == "Deny" and (named := _SESSIONS.intersection(texts_of(given.action))):
             denial = Statement(is_allow=False, actions=named, resources=frozenset({"*"}), origin=name)
-            found.append(with_conditions(denial, _conditions(given), note))
-        if actions := _actions(given, note):
+            found.append(with_conditions(denial, conditions_of(given), note))
+        if actions := actions_of(given, note):
             statement = Statement(given.effect == "Allow", actions, origin=name)
-            found.append(with_conditions(_with_resources(statement, given, note), _conditions(given), note))
+            found.append(with_conditions(with_resources(statement, given, note), conditions_of(given), note))
     return [statement for statement in found if statement.resources]
 
 
-def _texts(given: Value | list[Value] | list[str] | None) -> list[str]:
+def texts_of(given: Value | list[Value] | list[str] | None) -> list[str]:
+    """Return the values of a field."""
     values = [] if given is None else given if isinstance(given, list) else [given]
     texts = (one if isinstance(one, str) else json.dumps(one) for one in values)
     return sorted(one.replace("${aws:userid}", "${aws:username}") for one in texts)
@@ -49,50 +63,61 @@ def _texts(given: Value | list[Value] | list[str] | None) -> list[str]:
 
 def _action_patterns(given: Names) -> list[str]:
     """In MinIO, exactly this name also matches s3:GetObject, in a Deny and a NotAction too."""
-    named = _texts(given)
+    named = texts_of(given)
     return [*named, "s3:GetObject"] if "s3:GetObjectVersion" in named else named
 
 
-def _actions(given: MinioStatement, note: Note) -> Patterns:
+def actions_of(given: MinioStatement, note: Note) -> Patterns:
+    """Return the actions that dynafs checks for the requests that a statement is about."""
     named = _action_patterns(given.action) or (["s3:*"] if given.not_action else [])
     kept = {one for one in named if expanded([one])}
     if dropped := [one for one in named if one not in kept | _SESSIONS]:
         note(f"left out, as dynafs has no such actions: {', '.join(dropped)}")
     names = expanded(kept)
-    kept |= {one for one, other in _CHECKED_AS.items() if other in names} - names
+    implied = _CHECKED_AS if given.effect == "Allow" else _NEEDED
+    kept |= {one for one, other in implied.items() if other in names} - names
     if given.not_action:
         excepted = expanded(_action_patterns(given.not_action))
         is_excepted = any if given.effect == "Allow" else all
         return frozenset(
             one
             for one in _ACTIONS & names
-            if not is_excepted(name in excepted for name in (one, _CHECKED_AS.get(one, one)))
+            if not is_excepted(name in excepted for name in (one, _NEEDED.get(one, one)))
         )
     # MinIO ignores an Allow of these by themselves. Only the listing of versions is also checked by its own name.
-    inert = names & {one for one, other in _CHECKED_AS.items() if other not in names} - {"s3:ListBucketVersions"}
+    inert = names & {one for one, other in _NEEDED.items() if other not in names} - {"s3:ListBucketVersions"}
     if inert and given.effect == "Allow":
         note(f"left out, as MinIO checks other actions in their place: {', '.join(sorted(inert))}")
         return expanded(kept) - inert
     return frozenset(kept)
 
 
-def _with_resources(statement: Statement, given: MinioStatement, note: Note) -> Statement:
+def with_resources(
+    statement: Statement, given: MinioStatement, note: Note, *, is_for_strangers: bool = False
+) -> Statement:
+    """Return a statement with MinIO's resources; without any if it is left out."""
     if bool(given.resource) == bool(given.not_resource):
         note("a statement needs Resource or NotResource; such an Allow is left out, such a Deny applies everywhere")
         return statement._replace(resources=frozenset()) if statement.is_allow else statement
     excludes = bool(given.not_resource)
     restricts = statement.is_allow == excludes  # the more the patterns match, the less the key may do
     found = set()
-    for pattern in _texts(given.resource or given.not_resource):
-        if _is_resource(pattern):
-            found.add(f"{ARN}*" if pattern == "*" else pattern)
+    for pattern in texts_of(given.resource or given.not_resource):
+        # For a stranger, a variable has no value or one that dynafs lacks.
+        resource = (
+            (without_user(pattern) if restricts or "${" not in pattern else None) if is_for_strangers else pattern
+        )
+        if resource and _is_resource(resource):
+            found.add(f"{ARN}*" if resource == "*" else resource)
+            if restricts and _ONE_FILE.fullmatch(resource):
+                found.add(f"{resource}/")  # MinIO takes the folder of that name for the same resource
         elif restricts:
             wider = _VARIABLE.sub("*", pattern)
             found.add(wider := wider if _is_resource(wider) else f"{ARN}*")
             note(f"the resource {pattern} is not supported; the restriction covers {wider} instead")
         else:
             note(f"the resource {pattern} is not supported and left out")
-    if expanded(statement.actions) & _BUCKET_ACTIONS:
+    if not is_for_strangers and expanded(statement.actions) & _BUCKET_ACTIONS:
         found |= set(_buckets_in(found, note, restricts=restricts))
     return statement if excludes and not found else statement._replace(resources=frozenset(found), excludes=excludes)
 
@@ -102,7 +127,7 @@ def _is_resource(pattern: str) -> bool:
 
 
 def _buckets_in(patterns: set[str], note: Note, *, restricts: bool) -> Iterator[str]:
-    """Yield BUCKET for each BUCKET/*, which in MinIO also matches the bucket itself."""
+    """Yield BUCKET for each BUCKET/*, which in the policy of a user also matches the bucket itself."""
     for pattern in sorted(patterns):
         if (match := _ALL_FILES.fullmatch(pattern)) and match[1] not in patterns:
             # A pattern such as `*-logs` would also match files in other buckets.
@@ -112,7 +137,8 @@ def _buckets_in(patterns: set[str], note: Note, *, restricts: bool) -> Iterator[
                 note(f"the resource {pattern} now covers only objects, not their buckets")
 
 
-def _conditions(given: MinioStatement) -> Iterator[Condition]:
+def conditions_of(given: MinioStatement) -> Iterator[Condition]:
+    """Yield the conditions of a statement, as they are written."""
     for operator, tests in (given.condition or {}).items():
         for key, values in tests.items():
-            yield Condition(operator, key, frozenset(_texts(values)))
+            yield Condition(operator, key, frozenset(texts_of(values)))

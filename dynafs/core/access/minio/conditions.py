@@ -6,7 +6,7 @@ a request, no rewriting helps, and the report says so.
 
 from collections.abc import Iterable, Sequence
 
-from dynafs.cli.minio.statements import Condition, Note, Statement, is_supported
+from dynafs.core.access.minio.statements import Condition, Note, Statement, is_supported, without_user
 from dynafs.core.access.policy import conditions as compiled
 from dynafs.core.access.policy.condition_keys import normal_key
 
@@ -18,6 +18,8 @@ _NEVER_MISSING = ("aws:referer", "aws:useragent", "s3:authtype", "s3:signatureve
 _PARAMETERS = ("s3:prefix", "s3:delimiter")
 #: MinIO has further types for service accounts.
 _UNTRANSLATABLE = ("aws:principaltype",)
+#: What MinIO tests for a stranger.
+_OF_STRANGERS = {"aws:username": "", "aws:userid": "", "aws:principaltype": "Anonymous"}
 _SAME_VALUES = (
     "aws:currenttime",
     "aws:epochtime",
@@ -28,6 +30,7 @@ _SAME_VALUES = (
     "s3:max-keys",
     *_PARAMETERS,
 )
+_MISSING = "MinIO takes a missing value as empty"
 _TAGS = "dynafs matches the name of a tag in any case"
 _SIGNATURES = "dynafs also has a native API, whose requests have no S3 signature"
 #: {beginning of a key: how its values differ}
@@ -45,16 +48,19 @@ _DIFFERENCES = {
 _OTHER_DIFFERENCE = "MinIO tests each request's headers as sent; dynafs tests their effect, once for a multipart upload"
 
 
-def with_conditions(statement: Statement, given: Iterable[Condition], note: Note) -> Statement:
+def with_conditions(
+    statement: Statement, given: Iterable[Condition], note: Note, *, is_for_strangers: bool = False
+) -> Statement:
     """Return a statement with MinIO's conditions; without resources if it is left out."""
     left_out = statement._replace(resources=frozenset())
     kept: dict[tuple[str, str], Condition] = {}
     for condition in given:
         subject = f"the condition {condition.operator} on {condition.key}"
-        found = _equivalent(condition)
+        found = _for_stranger(condition) if is_for_strangers else _equivalent(condition)
         if isinstance(found, bool):
             effect = "always holds, and is" if found else "never holds, and its statement is"
-            note(f"MinIO takes a missing value as empty, so {subject} {effect} left out")
+            cause = "strangers have no key" if is_for_strangers and _is_on_caller(condition) else _MISSING
+            note(f"{cause}, so {subject} {effect} left out")
             if not found:
                 return left_out
         # A statement has room for one condition with the same operator and key.
@@ -67,6 +73,21 @@ def with_conditions(statement: Statement, given: Iterable[Condition], note: Note
         else:
             note(f"{subject} is not supported, so its Deny applies without it")
     return statement._replace(conditions=frozenset(kept.values()))
+
+
+def _is_on_caller(condition: Condition) -> bool:
+    return condition.key.lower() in _OF_STRANGERS
+
+
+def _for_stranger(condition: Condition) -> Condition | bool | None:
+    """Like `_equivalent`, for a request without a key."""
+    values = [without_user(one) for one in condition.values]
+    if None in values:
+        return None
+    condition = condition._replace(values=frozenset(one or "" for one in values))
+    if _is_on_caller(condition) and is_supported(Statement(conditions=frozenset({condition}))):
+        return _holds(condition, (_OF_STRANGERS[condition.key.lower()],))
+    return _equivalent(condition)
 
 
 def _equivalent(condition: Condition) -> Condition | bool | None:
