@@ -1,6 +1,7 @@
 """Checksums that S3 clients may ask for (X-Amz-Checksum-*), of a body and of a file made of parts."""
 
 import hashlib
+import platform
 import zlib
 from base64 import b64encode
 from collections.abc import Callable, Mapping, Sequence
@@ -76,8 +77,10 @@ class _XXHash:
         return self._digest
 
 
+#: awscrt uses processor instructions for CRC32 only on arm64. Elsewhere, zlib is faster.
+_crc32 = awscrt.crc32 if awscrt is not None and platform.machine() in ("aarch64", "arm64") else zlib.crc32
 _OWN: Mapping[str, Callable[[], Checksum]] = {
-    "crc32": partial(_Crc, zlib.crc32 if awscrt is None else awscrt.crc32, 4),
+    "crc32": partial(_Crc, _crc32, 4),
     "crc32c": partial(_Crc, crc32c, 4),
     "md5": partial(hashlib.md5, usedforsecurity=False),
     "sha1": partial(hashlib.sha1, usedforsecurity=False),
