@@ -41,6 +41,7 @@ async def body_of(request: ClientRequest, pace: Pace, size_bytes_min: int | None
     content = request.content
     waking = request.client.waking
     pace.excuse_pauses(waking)
+    request.progress.release_memory()
     await request.invite_body()
     intake = None if content.is_eof() else _intake_of(request, size_bytes_min)
     piece_size_bytes = 0

@@ -74,14 +74,15 @@ class Exchange:
     async def respond(self, request: web.BaseRequest, answer: Answer[ClientRequest]) -> web.StreamResponse:
         """Return the response to a request on the general path."""
         assert isinstance(request, ClientRequest)
+        request.client.ticket.queued_s = request.progress.queued_s
         response = await Metered(request.client.ticket, self.run(request, answer))
         assert response is not None
         return response
 
     async def run(self, request: R, answer: Answer[R]) -> web.StreamResponse | None:
-        """Return the response to a request, and record both; None if it has to start over on the general path."""
-        began_s = time.monotonic()
+        """Return the response to a request, and record both; None if it has to continue on the general path."""
         client = request.client
+        has_fallen_back = False
         refusal = None
         heartbeat = None if request.method in ("GET", "HEAD") else Heartbeat(request)
         if heartbeat is not None:
@@ -98,25 +99,31 @@ class Exchange:
             except (Exception, asyncio.CancelledError) as error:
                 # Handlers on the fast path use no stream, so their ConnectionError is not about the client.
                 if not isinstance(error, Exception) or (isinstance(error, ConnectionError) and not request.is_fast):
-                    self._end(request, began_s, None, None)
+                    self._end(request, None, None)
                     _free(error, request.received_bytes)
                     raise
-                response, refusal = await self._refuse(request, began_s, error)
+                response, refusal = await self._refuse(request, error)
             if isinstance(request, FastRequest) and request.delivery is None:
                 request.render(response)
         except GeneralPathNeeded:
-            assert not request.is_handed_over, "a write would be carried out twice"
-            if client.transport is None:  # the general path will not see the request
-                self._end(request, began_s, None, None)
+            has_fallen_back = self._pass_on(request)
             return None
         finally:
             if heartbeat is not None:
                 heartbeat.stop()
-                client.dates.end_write()
-        self._end(request, began_s, response, refusal)
+                if not has_fallen_back:
+                    client.dates.end_write()
+        self._end(request, response, refusal)
         if request.caller is None:
             await self._queue_stranger(request)
         return response if heartbeat is None or request.is_fast else await heartbeat.finish(response)
+
+    def _pass_on(self, request: Request) -> bool:
+        """Return whether the general path will continue a declined request. If not, record its end."""
+        assert not request.is_handed_over, "a write would be carried out twice"
+        if not request.client.can_fall_back:
+            self._end(request, None, None)
+        return request.client.can_fall_back
 
     async def _wait_for_node(self, request: Request) -> None:
         """Wait while the node catches up after a freeze. A write also waits while the cluster is being founded."""
@@ -125,9 +132,7 @@ class Exchange:
         if request.method not in ("GET", "HEAD") and self._local_nodes.is_founding:
             await self._local_nodes.hold_write()
 
-    async def _refuse(
-        self, request: Request, began_s: float, error: Exception
-    ) -> tuple[web.StreamResponse, DynafsError]:
+    async def _refuse(self, request: Request, error: Exception) -> tuple[web.StreamResponse, DynafsError]:
         """Count a failure; return its response, and the error that this reports. Raises GeneralPathNeeded."""
         if isinstance(error, DynafsError):
             refusal = error
@@ -137,7 +142,7 @@ class Exchange:
                 raise GeneralPathNeeded
             note_failure(request, response.status, error)
         else:
-            refusal = self.requests.add_failure(error, _record_of(request, began_s))
+            refusal = self.requests.add_failure(error, _record_of(request))
             response = request.frontend.refuse(request, refusal)
         _free(error, request.received_bytes, response.status)
         if not request.is_fast:  # there, a wrong key has fallen back, unless it was right when the request began
@@ -146,14 +151,16 @@ class Exchange:
             response.force_close()
         return response, refusal
 
-    def _end(
-        self, request: Request, began_s: float, response: web.StreamResponse | None, error: DynafsError | None
-    ) -> None:
-        """Record a request that has ended.
+    def _end(self, request: Request, response: web.StreamResponse | None, error: DynafsError | None) -> None:
+        """Record a request that has ended, and release what it holds.
 
         response: None if the connection ended before the handler returned a response.
         """
-        record = _record_of(request, began_s)
+        if request.progress.memory is not None:
+            request.progress.release_memory()
+        if request.method == "PUT" and isinstance(request, FastRequest) and not request.is_handed_over:
+            request.count_unread_body()
+        record = _record_of(request)
         delivery = request.delivery
         record.error = error
         record.part_error = request.part_error
@@ -184,7 +191,7 @@ class Exchange:
         self.requests.add(record)
 
     def _note_read(self, request: Request, name: FileName, version: Version, sent_bytes: int) -> None:
-        record = _record_of(request, time.monotonic())
+        record = _record_of(request)
         record.subject = Subject(record.subject.operation, name.bucket, name.path, version=version)
         record.status = 200
         record.sent_bytes = sent_bytes
@@ -213,9 +220,9 @@ class Exchange:
             await turn
         if self._rates.is_on:
             request.admit_again = partial(self._rates.admit, request.client.address, caller)
-            if not request.is_rate_counted:
+            if not request.progress.is_rate_counted:
                 self._rates.admit(request.client.address, caller)
-                request.is_rate_counted = True
+                request.progress.is_rate_counted = True
 
     async def _queue_stranger(self, request: Request) -> None:
         """Let a request that was answered without a proven key wait for a turn of its address."""
@@ -244,7 +251,7 @@ def _free(error: BaseException, received_bytes: int, status: int = 0) -> None:
     CYCLE_BACKSTOP.add_failure(received_bytes + (READ_SIZE_BYTES if may_have_read else 0))
 
 
-def _record_of(request: Request, began_s: float) -> RequestRecord:
+def _record_of(request: Request) -> RequestRecord:
     """Return the record of a request, without its outcome."""
     return RequestRecord(
         request.request_id,
@@ -254,7 +261,7 @@ def _record_of(request: Request, began_s: float) -> RequestRecord:
         request.raw_path,
         request.headers,
         request.subject,
-        began_s,
+        request.progress.began_s,
         request.kind,
         request.caller,
         request.received_bytes,

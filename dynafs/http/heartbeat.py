@@ -65,7 +65,7 @@ class Heartbeat:
             await asyncio.sleep(SILENCE_S_MAX)
             if request.awaits_response and request.client.transport is not None:
                 # nginx takes an interim response for the final one, and passes on all that follows until the end.
-                request.is_last = True
+                request.progress.is_last = True
                 request.client.transport.write(_INTERIM)
 
     async def _send_spaces(self, early: EarlyResponse) -> None:
@@ -88,7 +88,7 @@ class Heartbeat:
 
     async def finish(self, response: web.StreamResponse) -> web.StreamResponse:
         """Return the response to send: this one, or the early one with this one's body. Raises ConnectionError."""
-        if self._request.is_last:
+        if self._request.progress.is_last:
             response.force_close()
         if self._begun is None:
             return response

@@ -15,6 +15,7 @@ from dynafs.http.access.callers import Caller
 from dynafs.http.access.permit import Permit
 from dynafs.http.dialect import Dialect
 from dynafs.http.fields import Headers, items_of
+from dynafs.http.progress import Progress
 from dynafs.http.recording.record import Delivery, Subject
 
 if TYPE_CHECKING:
@@ -36,7 +37,7 @@ CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 
 
 class GeneralPathNeeded(Exception):
-    """Makes a fast-path request start over on the general path. It must not have changed anything yet."""
+    """Makes a fast-path request continue on the general path. It must not have changed anything yet."""
 
 
 class Frontend(NamedTuple):
@@ -66,6 +67,7 @@ class Request:
     frontend: Frontend
     #: identifies the request in a response header and in the logs
     request_id: str
+    progress: Progress
     is_fast = False
     #: False if it is known to have neither a precondition nor a range
     may_have_conditions = True
@@ -77,8 +79,6 @@ class Request:
     #: the name that `client_of` gave its client on admission
     share = ""
     permit: Permit | None = None
-    #: whether the rate limits have counted it, perhaps before it fell back to the general path
-    is_rate_counted = False
     #: While there are rate limits: counts it once more, if it stands for several. Raises RateLimited.
     admit_again: Callable[[], None] | None = None
     #: While reads are audited: adds a line for one of the many files that it reads, with the bytes that it got.
@@ -86,8 +86,6 @@ class Request:
     heartbeat: "Heartbeat | None" = None
     #: Whether its write may take effect, so that it can no longer fall back. Only the fast path needs to know.
     is_handed_over = False
-    #: whether the connection has to end with the response
-    is_last = False
     #: the CORS headers of the response, whatever its status
     page_fields: Mapping[str, str] = {}
     #: its bucket, if the host has named it
@@ -136,7 +134,7 @@ class ClientRequest(RequestInternals, web.BaseRequest, Request):  # type: ignore
         task: "Task[None]",
         loop: "AbstractEventLoop",
         frontend: Frontend,
-        request_id: str,
+        progress: Progress,
     ) -> None:
         """Create a request. All but the last two arguments are those of aiohttp's request factory."""
         #: HTTP version of the request line, if a response must not repeat it
@@ -152,10 +150,10 @@ class ClientRequest(RequestInternals, web.BaseRequest, Request):  # type: ignore
         self.frontend = frontend
         self.dialect = frontend.dialect
         self.subject = Subject()
-        self.is_rate_counted = protocol.take_rate_count()
-        self.request_id = request_id
+        self.progress = progress
+        self.request_id = progress.request_id
         self.client = protocol
-        self._is_invited = "Expect" not in message.headers or protocol.take_invitation()
+        self._is_invited = "Expect" not in message.headers or progress.is_invited
         self._asks_for_upgrade = message.upgrade
         self.has_odd_form = not self._is_invited or protocol.has_large_headers or bool(self.foreign_version)
 

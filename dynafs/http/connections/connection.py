@@ -31,6 +31,7 @@ from dynafs.http.connections.rejections import Rejections
 from dynafs.http.connections.tcp_state import ACK_DELAY_S_MAX, PROXIED_CLOSE_DELAY_S, tcp_state, wait_for_queued_close
 from dynafs.http.connections.tls.transport import TlsTransport
 from dynafs.http.overload import count_overload
+from dynafs.http.progress import Progress
 from dynafs.local.observe import metrics
 from dynafs.local.peers.waking import CATCH_UP_S, Waking
 from dynafs.local.threads.sockets import reset
@@ -59,6 +60,7 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         "_is_counted",
         "_is_cut",
         "_is_half_closed",
+        "_is_replaying",
         "_limits",
         "_payload",
         "_reading",
@@ -108,6 +110,8 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         self._socket: asyncio.Transport | None = None
         self._payload: StreamReader = EMPTY_PAYLOAD
         self._is_admitted = self._is_busy = self._is_counted = self._is_cut = self._is_half_closed = False
+        #: the parser is being given bytes that the fast path received earlier
+        self._is_replaying = False
         #: the node stops, so the next response is the last one
         self.is_ending = False
         #: an `Outflow` sends the current response, and limits its memory
@@ -242,7 +246,8 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
             self._add_to_trailers(len(data))
         else:
             self._head_size_bytes = 0
-            self.dates.note_sending()
+            if data and not self._is_replaying:  # only bytes that arrive now show that the client still sends
+                self.dates.note_sending()
 
     def _begin_requests(self, size_bytes: int) -> None:
         """Note that requests were parsed; the body of the last one in the queue may follow."""
@@ -281,7 +286,7 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         has_more: whether a request has already arrived, and is about to be parsed.
         """
         if has_more:
-            self.request_count -= 1  # one that falls back to the general path begins twice
+            self.request_count -= 1  # it is pipelined
         elif self.dates.sent_after_s < self.dates.busy_since_s:
             # Not the present: this process may have stood still since it sent the response.
             self.dates.sent_after_s = self.dates.busy_since_s
@@ -345,13 +350,14 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
             self._payload.set_exception(web.RequestPayloadError("the client ended the connection before the body"))
         return True
 
-    def take_invitation(self) -> bool:
-        """Return whether the request that aiohttp begins now has had its 100 Continue already."""
-        return False
+    def take_progress(self) -> Progress | None:
+        """Return the progress of the request that aiohttp begins now, if it has fallen back from the fast path."""
+        return None
 
-    def take_rate_count(self) -> bool:
-        """Return whether the rate limits have already counted the request that aiohttp begins now."""
-        return False
+    @property
+    def can_fall_back(self) -> bool:
+        """Whether the general path would still see a request that is passed to it."""
+        return self.transport is not None and not self.transport.is_closing() and self.is_reading
 
     @property
     def has_left(self) -> bool:

@@ -56,6 +56,9 @@ class RequestDates:
 
     def begin_write(self, line: Line, target: str, headers: Headers) -> None:
         """Date a request, and tell the commits of the current task that they carry it out."""
+        if self.sender is not None:  # it has fallen back from the fast path, and keeps its date
+            SENDER.set(self.sender)
+            return
         self.is_proxied = "X-Forwarded-For" in headers or _REQUEST_START in headers
         age_s = time.time() - stated_s(headers[SENT]) if SENT in headers else -math.inf
         if age_s > -MATCH_S:

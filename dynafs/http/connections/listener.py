@@ -2,6 +2,7 @@
 
 import asyncio
 import socket
+import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
@@ -22,6 +23,7 @@ from dynafs.http.connections.rejections import Rejections
 from dynafs.http.connections.shared_port import SharedPort
 from dynafs.http.connections.tls.handshake import Handshakes
 from dynafs.http.dialect import Dialect
+from dynafs.http.progress import Progress
 from dynafs.http.request import ClientRequest, Frontend
 from dynafs.http.request_log import RequestLog
 from dynafs.local.observe.events import get_logger
@@ -221,6 +223,7 @@ def request_factory(frontend: Frontend, requests: RequestLog) -> RequestFactory:
 
     def make(message: Any, payload: Any, protocol: Any, writer: Any, task: "asyncio.Task[None]") -> ClientRequest:
         loop = asyncio.get_running_loop()
-        return ClientRequest(message, payload, protocol, writer, task, loop, frontend, requests.next_id())
+        progress = protocol.take_progress() or Progress(requests.next_id(), time.monotonic(), time.time())
+        return ClientRequest(message, payload, protocol, writer, task, loop, frontend, progress)
 
     return make

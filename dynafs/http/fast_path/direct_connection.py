@@ -2,7 +2,7 @@
 
 This is the first code to see a request's bytes. The fast path answers small, common requests without aiohttp's parser
 and objects. The general path is aiohttp. A fast-path handler may still decline a request after it has begun; the
-request then falls back to the general path and starts over.
+request then falls back to the general path, which continues it (`http.progress`).
 
 Rule: a request takes the fast path only if every byte before it belongs to a complete request, so that aiohttp's parser
 is idle, and if no other request awaits its response. Data that arrives meanwhile is buffered and parsed afterwards, so
@@ -11,6 +11,7 @@ so that aiohttp can still be given the whole request.
 """
 
 import asyncio
+import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
@@ -20,12 +21,14 @@ from aiohttp.http import StreamWriter
 from dynafs.aiohttp_internals import Parsed
 from dynafs.cluster.admission.chunk_buffer import PIECE_SIZE_BYTES_MIN
 from dynafs.cluster.admission.tickets import Metered
+from dynafs.errors import BodyIncomplete
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outlet import Data
 from dynafs.http.exchange import Answer, Exchange
 from dynafs.http.fast_path.header_section import FastHead
 from dynafs.http.fast_path.request import FastRequest
-from dynafs.http.request import CONTINUE, Frontend
+from dynafs.http.progress import Progress
+from dynafs.http.request import Frontend
 
 #: Each declined request, such as for a large object, wastes a read. So after several in a row, a growing number of
 #: requests with that method skip the fast path, up to this many. A single one says little: a proxy mixes its clients.
@@ -43,13 +46,12 @@ class DirectConnection(ClientConnection):
         "_arrival",
         "_direct",
         "_exchange",
+        "_fallen_back",
         "_frontend",
-        "_has_invited",
         "_idle_since_s",
         "_idle_timer",
         "_is_between_requests",
         "_is_closing",
-        "_is_rate_counted",
         "_is_reading_paused",
         "_last_bytes",
         "_next_skip_count",
@@ -87,10 +89,8 @@ class DirectConnection(ClientConnection):
         self._wanted_bytes = 0
         #: Wakes the handler when those bytes have arrived.
         self._arrival: asyncio.Future[None] | None = None
-        #: Whether the fast path has sent 100 Continue for the current request.
-        self._has_invited = False
-        #: Whether the rate limits have counted the request that has just fallen back.
-        self._is_rate_counted = False
+        #: Of the request that has just fallen back, until aiohttp begins it.
+        self._fallen_back: Progress | None = None
         self._is_between_requests = True
         #: The last bytes given to aiohttp. The empty line after the headers can be split between two reads.
         self._last_bytes = b""
@@ -137,36 +137,31 @@ class DirectConnection(ClientConnection):
         else:
             self._unparsed.append(data)
 
-    def invite_body(self) -> None:
-        """Send 100 Continue for the current fast-path request."""
-        self._has_invited = self.write(CONTINUE)
+    def take_progress(self) -> Progress | None:
+        """Return the progress of the request that has just fallen back, if any, and forget it."""
+        progress = self._fallen_back
+        self._fallen_back = None
+        return progress
 
-    def take_invitation(self) -> bool:
-        """Return whether the fast path sent 100 Continue before the request fell back, and reset that flag.
-
-        The general path asks, so that it does not send a second one.
-        """
-        has_invited = self._has_invited
-        self._has_invited = False
-        return has_invited
-
-    def take_rate_count(self) -> bool:
-        """Return whether the rate limits counted the request before it fell back, and reset that flag."""
-        is_counted = self._is_rate_counted
-        self._is_rate_counted = False
-        return is_counted
+    @property
+    def following_bytes(self) -> int:
+        """How much has followed the data that began the current fast-path request, also if the client has left."""
+        return self._unparsed_bytes
 
     async def following(self, size_bytes: int) -> Sequence[bytes]:
         """Wait until at least `size_bytes` have followed the data that began the current fast-path request.
 
         Returns all that has followed, without consuming it. The caller must set a timeout.
+        Raises BodyIncomplete if the connection is lost.
         """
         self._wanted_bytes = size_bytes
-        while self._unparsed_bytes < size_bytes:
+        while self.transport is not None:
+            if self._unparsed_bytes >= size_bytes:
+                return self._unparsed
             self._read_on()
             self._arrival = self.loop.create_future()
             await self._arrival
-        return self._unparsed
+        raise BodyIncomplete("the client closed the connection")
 
     def end_body(self, size_bytes: int) -> None:
         """Drop the first `size_bytes` of the buffer: the body of a request that can no longer fall back."""
@@ -212,7 +207,8 @@ class DirectConnection(ClientConnection):
         """
         # aiohttp does not see this request, so its keep-alive timer would eventually close the connection as idle.
         self.keep_alive(val=True)
-        request = FastRequest(head, self, self._frontend, self._exchange.requests.next_id())
+        progress = Progress(self._exchange.requests.next_id(), self.dates.busy_since_s, time.time())
+        request = FastRequest(head, self, self._frontend, progress)
         response = await self._exchange.run(request, answer)
         if request.delivery is not None:  # the handler has sent the response
             if request.delivery.cut:
@@ -224,11 +220,8 @@ class DirectConnection(ClientConnection):
         self._direct = None
         self._wanted_bytes = 0
         if response is None:
-            self._become_idle(has_more=True)
-            self._is_rate_counted = request.is_rate_counted
-            self._fall_back(data)
+            self._fall_back(progress, data.removesuffix(head.body), head.body)
             return
-        self._has_invited = False
         self._next_skip_count = 0
         self._become_idle(has_more=bool(self._unparsed))
         if self._is_closing or (self._is_half_closed and not self._unparsed):
@@ -238,13 +231,24 @@ class DirectConnection(ClientConnection):
         if self._unparsed or self._is_reading_paused:
             self._resume()
 
-    def _fall_back(self, data: bytes) -> None:
-        """Replay a declined request to aiohttp, with any later data and EOF, and back off from the fast path."""
+    def _fall_back(self, progress: Progress, head: bytes, body: bytes) -> None:
+        """Replay a declined request to aiohttp, with any later data and EOF, and back off from the fast path.
+
+        body: the part that came with the head. It is parsed apart, or a malformed one would leave no request to record.
+        """
+        if not self.can_fall_back:  # the pipeline has recorded the request
+            self.force_close()
+            return
         self._skip_count = self._next_skip_count
         self._next_skip_count = min(2 * self._skip_count + 1, SKIP_COUNT_MAX)
-        self._skipped_method = data.partition(b" ")[0]
-        self._parse(data)
+        self._skipped_method = head.partition(b" ")[0]
+        progress.queued_s = self.ticket.queued_s
+        self._fallen_back = progress
+        self._unparsed.insert(0, body)
+        self._is_replaying = True
+        self._parse(head)
         self._resume()
+        self._is_replaying = False
         self._pass_eof()
 
     def _pass_eof(self) -> None:
@@ -321,7 +325,8 @@ class DirectConnection(ClientConnection):
         if self._idle_timer is not None:
             self._idle_timer.cancel()
         self._unparsed = []
-        self._unparsed_bytes = 0
+        if self._arrival is not None and not self._arrival.done():
+            self._arrival.set_result(None)
         super().connection_lost(exc)
 
 

@@ -1,7 +1,7 @@
 """A request that the fast parser has read: how it gets its body, sends its response, or falls back.
 
 Rule: nothing is committed before the contents or the delete are handed over to `FileGateway`, the object service. Until
-then, a write that meets any obstacle falls back to the general path, where aiohttp starts it over. After the handover
+then, a write that meets any obstacle falls back to the general path, where aiohttp parses it again. After the handover
 it gets its response here, even if it fails, so it is never carried out twice.
 """
 
@@ -19,8 +19,9 @@ from dynafs.http.fast_path.header_section import FastHead
 from dynafs.http.fast_path.loaded_body import LoadedBody
 from dynafs.http.fast_path.ready import ReadyResponse, rendered
 from dynafs.http.fast_path.writes import FRAMING_SIZE_BYTES_MAX, chunked_body
+from dynafs.http.progress import Progress
 from dynafs.http.recording.record import Delivery, Subject, is_refusal
-from dynafs.http.request import Frontend, GeneralPathNeeded, Request
+from dynafs.http.request import CONTINUE, Frontend, GeneralPathNeeded, Request
 from dynafs.local.observe import metrics
 from dynafs.local.threads.pool import HANDED_SIZE_BYTES_MIN, compute
 
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
 
 #: Of the contents of a write.
 BODY_SIZE_BYTES_MAX = SLICE_SIZE_BYTES
-#: Contents up to this size are buffered outside the memory budget for uploads. aiohttp buffers more than this.
+#: Bodies up to this size are buffered outside the memory budget for uploads. aiohttp buffers more than this.
 UNBUDGETED_SIZE_BYTES_MAX = 64 << 10
 #: Larger ones reserve their memory before they arrive. So that slow clients cannot use that to fill the budget, they
 #: stay on the fast path only while no more than this share of it is in use.
@@ -42,7 +43,7 @@ class Incoming(NamedTuple):
     """What a handler knows of the body of a write.
 
     decode: checks the complete body and returns its contents, or raises DynafsError. It may run in a thread.
-    size_bytes: the announced size of the contents.
+    size_bytes: the announced size of the body with its framing, or of the contents if that is larger.
     memory, client: the budget for uploads, and whom its bytes are reserved for.
     """
 
@@ -58,7 +59,7 @@ class Incoming(NamedTuple):
             raise GeneralPathNeeded
 
     def reserve(self) -> Reservation:
-        """Reserve the memory of the contents without waiting. Raises GeneralPathNeeded."""
+        """Reserve the memory of the body without waiting. Raises GeneralPathNeeded."""
         self.check_room()
         reservation = None if self.memory is None else self.memory.try_take(self.size_bytes, self.client)
         if reservation is None:
@@ -78,7 +79,7 @@ class FastRequest(Request):
     #: the bytes of the response, once `render` has made them
     output = b""
 
-    def __init__(self, head: FastHead, client: "DirectConnection", frontend: Frontend, request_id: str) -> None:
+    def __init__(self, head: FastHead, client: "DirectConnection", frontend: Frontend, progress: Progress) -> None:
         self._head = head
         self._is_write = head.method not in ("GET", "HEAD")
         self.method = head.method
@@ -90,12 +91,18 @@ class FastRequest(Request):
         self.client = client
         self.frontend = frontend
         self.dialect = frontend.dialect
-        self.request_id = request_id
+        self.progress = progress
+        self.request_id = progress.request_id
         self.subject = Subject()
+
+    def count_unread_body(self) -> None:
+        """Count what has arrived of a body that was not handed over."""
+        arrived_bytes = len(self._head.body) + self.client.following_bytes
+        self.received_bytes = arrived_bytes if self.content_length is None else min(arrived_bytes, self.content_length)
 
     def falls_back(self, status: int, error: DynafsError) -> bool:
         """Return whether an error is left to the general path, which also disposes of a body that was not read."""
-        if self.is_handed_over or self.client.transport is None:  # after a disconnect it would not even be audited
+        if self.is_handed_over or not self.client.can_fall_back:
             return False
         return self._is_write or is_refusal(status, error)
 
@@ -120,9 +127,9 @@ class FastRequest(Request):
         if incoming.size_bytes <= UNBUDGETED_SIZE_BYTES_MAX:
             contents = await self._receive_contents(incoming)
         else:
-            # The uploader reserves the memory of what is yielded.
-            with incoming.reserve():
-                contents = await self._receive_contents(incoming)
+            self.progress.memory = incoming.reserve()
+            contents = await self._receive_contents(incoming)
+            self.progress.release_memory()
         if contents:
             yield contents
 
@@ -132,7 +139,7 @@ class FastRequest(Request):
         Raises BodyIncomplete after `BODY_WAIT_S`.
         """
         if "Expect" in self.headers:
-            self.client.invite_body()
+            self.progress.is_invited = self.client.write(CONTINUE)
         try:
             async with asyncio.timeout(BODY_WAIT_S):
                 whole, end = await self._receive_body(incoming.size_bytes)
@@ -176,7 +183,7 @@ class FastRequest(Request):
         if isinstance(response, ReadyResponse):
             fields = self.frontend.completed(self, response.fields)
             # Without a handover, part of the body may be unread, and must not be mistaken for the next request.
-            if self._is_write and (self.is_last or not self.is_handed_over or self.client.is_ending):
+            if self._is_write and (self.progress.is_last or not self.is_handed_over or self.client.is_ending):
                 fields["Connection"] = "close"
                 self.client.close()
             data = rendered(response.status, fields, response.body, is_head=self.method == "HEAD")

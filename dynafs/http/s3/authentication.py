@@ -39,19 +39,22 @@ class Authenticator:
     def __init__(self, callers: Callers) -> None:
         self._callers = callers
 
-    async def find(self, request: S3Request) -> Signer:
-        """Return the sender of a request. Raises S3Error, SignatureRefused, ReadQuorumLost."""
+    async def find(self, request: S3Request, began_unix_s: float) -> Signer:
+        """Return the sender of a request, whose signature must have been valid when it began.
+
+        Raises S3Error, SignatureRefused, ReadQuorumLost.
+        """
         headers = request.headers
         kind = request.headers.get("X-Amz-Content-Sha256")
         match request.scheme:
             case Scheme.V4_HEADER:
-                return await self._signed(request, header_claim(headers), kind)
+                return await self._signed(request, header_claim(headers), kind, began_unix_s)
             case Scheme.V4_QUERY:
-                return await self._signed(request, query_claim(request), kind or UNSIGNED)
+                return await self._signed(request, query_claim(request), kind or UNSIGNED, began_unix_s)
             case Scheme.V2_HEADER:
-                return await self._signed_by_old(request, OldClaim.in_headers(headers, time.time()))
+                return await self._signed_by_old(request, OldClaim.in_headers(headers, began_unix_s))
             case Scheme.V2_QUERY:
-                return await self._signed_by_old(request, await self._claim_of_old_link(request))
+                return await self._signed_by_old(request, await self._claim_of_old_link(request, began_unix_s))
             case Scheme.NONE:
                 return Signer(await self._callers.everyone(), _unsigned_payload(headers), is_signed=False)
 
@@ -59,14 +62,14 @@ class Authenticator:
         """Return the caller of an STS request, whose signature always covers its body. Raises like `find`."""
         is_link = request.scheme is Scheme.V4_QUERY
         claim = query_claim(request, "sts") if is_link else header_claim(request.headers, "sts")
-        return (await self._signed(request, claim, body_sha256)).caller
+        return (await self._signed(request, claim, body_sha256, time.time())).caller
 
-    async def _signed(self, request: S3Request, claim: SignatureV4, kind: str | None) -> Signer:
+    async def _signed(self, request: S3Request, claim: SignatureV4, kind: str | None, unix_s: float) -> Signer:
         if kind is None:
             raise S3Error("InvalidRequest", "Missing required header for this request: x-amz-content-sha256")
         check_payload_kind(kind)
         try:
-            claim.check_time(time.time())
+            claim.check_time(unix_s)
             caller = await self.holder(claim.key_id, request.headers.get(SESSION_TOKEN, ""))
             if not is_signed(claim, caller.secret, request, kind):
                 refuse_signature(mismatch_of(claim, request, kind))
@@ -80,9 +83,9 @@ class Authenticator:
             signer = ChunkSigner(key, claim.scope, claim.signature)
         return Signer(caller, Payload(kind, signer), region=claim.scope.region)
 
-    async def _claim_of_old_link(self, request: S3Request) -> OldClaim:
+    async def _claim_of_old_link(self, request: S3Request, unix_s: float) -> OldClaim:
         try:
-            return OldClaim.in_query(request.pairs, time.time())
+            return OldClaim.in_query(request.pairs, unix_s)
         except S3Error as error:
             await self._callers.explained(error, [dict(request.pairs).get("AWSAccessKeyId", "")])
             raise

@@ -142,7 +142,7 @@ class S3Server:
         if parsed.method == "POST" and is_form(parsed):
             request.kind = subject.operation = "PostObject"
             return await self._forms.post(request.general, parsed)
-        sender = await self._authenticator.find(parsed)
+        sender = await self._authenticator.find(parsed, request.progress.began_unix_s)
         await self._exchange.admit(request, sender.caller)
         access = access_of(self._services, sender.caller, request.client, parsed, subject.operation)
         request.permit = access.permit

@@ -100,12 +100,13 @@ async def test_whole_files_are_sent_as_in_the_general_way(start_s3, taken: list[
         taken.clear()
         whole = await responses(port, data)
         assert any(taken) == is_taken, data
-        assert [_without_ids(line) for line in whole] == [
-            _without_ids(line) for line in await responses(port, data[:50], data[50:])
-        ]
+        assert _without_ids(whole) == _without_ids(await responses(port, data[:50], data[50:]))
     assert parse_s3_read(signed("GET", f"{url}/small", **{"If-Range": '"a"'}), 4096) is None
 
 
-def _without_ids(line: bytes) -> bytes:
-    is_id = line.startswith((b"X-Amz-Request-Id: ", b"X-Amz-Id-2: "))
-    return b"" if is_id else line.partition(b"<RequestId>")[0]
+def _without_ids(lines: list[bytes]) -> list[bytes]:
+    """The length of an error depends on the id of its request."""
+    varying = (b"X-Amz-Request-Id: ", b"X-Amz-Id-2: ")
+    if any(b"<RequestId>" in line for line in lines):
+        varying += (b"Content-Length: ",)
+    return [line.partition(b"<RequestId>")[0] for line in lines if not line.startswith(varying)]

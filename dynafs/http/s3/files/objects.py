@@ -97,7 +97,8 @@ class ObjectOperations:
             raise S3Error("MissingContentLength", "You must provide the Content-Length HTTP header.")
         info = BodyInfo(body.size_bytes, content_type, metadata, body.expected, pace, has_md5_etag=True)
         if isinstance(request, FastRequest):
-            incoming = Incoming(body.contents_of, body.size_bytes or 0, services.upload_buffers, pace)
+            buffered_bytes = max(body.size_bytes or 0, request.content_length or 0)
+            incoming = Incoming(body.contents_of, buffered_bytes, services.upload_buffers, pace)
             contents = request.hand_over(incoming)
         else:
             contents = body.pieces()
