@@ -11,7 +11,7 @@ Rule: what cannot be read for certain is named, and never guessed. A version exi
     xl_meta     one drive's versions of an object
     shards      the stored bytes, from erasure-coded shards; with `reed_solomon` and `highway_hash`
     s2          decompression
-    settings    the settings of buckets, users and the server
+    settings    the settings of buckets, users and the server; with `sealing`
 
 Tested with volumes that the real MinIO writes (`tools/dev stress minio`), and with a seeded property test that damages
 each kind of file.
