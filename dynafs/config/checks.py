@@ -1,5 +1,6 @@
 """Checks of the settings: ranges of numbers, names, addresses, and settings that must fit together."""
 
+import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from ipaddress import ip_network
@@ -23,6 +24,8 @@ from dynafs.errors.counts import counted
 SECRET_SIZE_BYTES_MIN = 16
 #: Keeps a request with a token below the smallest configurable limits for headers.
 TOKEN_LENGTH_MAX = 512
+_SCHEME = re.compile(r"[a-z][a-z0-9+.-]*://")
+_ORIGIN_PATTERN = re.compile(r"([a-z0-9+.*?-]+://)?[\w.:\[\]*?-]+", re.ASCII)
 
 
 def check_settings(settings: Settings) -> None:
@@ -103,7 +106,7 @@ def _check_names(settings: Settings, problems: Problems) -> None:
             if not is_host(bare):
                 problems.add(field, f"{excerpt(host)} is not a host name; omit scheme and port")
     for origin in settings.s3.allowed_origins:
-        if origin != "*" and not (origin.startswith(("https://", "http://")) and is_host(_host_in(origin))):
+        if not is_origin(origin):
             problems.add("s3.allowed_origins", f'{excerpt(origin)}: use "*" or https://HOST, with :PORT if it has one')
     for field, values in (*named, ("cluster.seeds", cluster.seeds)):
         if twice := _repeated(value.lower() for value in values):
@@ -125,6 +128,13 @@ def _is_derived(settings: Settings, of_member: str, of_node: str) -> bool:
     A single node gets its member list from there, so the operator may never have written one.
     """
     return len(settings.cluster.members) == 1 and bool(of_node) and of_member == of_node
+
+
+def is_origin(text: str) -> bool:
+    """Return whether a text is the origin of a web page or an app, or a pattern of origins."""
+    if "*" in text or "?" in text:
+        return _ORIGIN_PATTERN.fullmatch(text) is not None
+    return _SCHEME.match(text) is not None and is_host(_host_in(text))
 
 
 def _host_in(origin: str) -> str:

@@ -236,7 +236,8 @@ class S3Settings(Section, frozen=True):
     """NAME.localhost is the bucket NAME, unless `domains` or `public_url` has that host. If false, only the subdomains
     of `domains` are buckets."""
     allowed_origins: tuple[str, ...] = ()
-    """Web pages whose scripts may use the API in browsers, for example "https://app.example.com"; "*" for all."""
+    """Web pages whose scripts may use the API in browsers, for example "https://app.example.com"; "*" for all. Within
+    an origin, * stands for any text and ? for one character, as in "https://*.example.com"."""
     has_encrypted_disks: bool = False
     """The disks of all nodes are encrypted: accept objects for which clients ask for encryption by the server (AES256),
     instead of refusing them."""

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from aiohttp import web
 
+from dynafs.core.access.policy.patterns import Pattern, Patterns
 from dynafs.core.files.cors import SETTING, Cors, CorsRule
 from dynafs.errors import DynafsError
 from dynafs.http.fast_path.ready import ReadyResponse
@@ -55,7 +56,7 @@ class Pages:
 
     def __init__(self, services: Services) -> None:
         self._bucket_settings = services.bucket_settings
-        self._origins = services.settings.s3.allowed_origins
+        self._origins = Patterns(map(Pattern, services.settings.s3.allowed_origins))
 
     async def fields_for(self, headers: Headers, method: str, bucket: str) -> dict[str, str]:
         """Return the header fields with which a browser gives the response to the page; none for other pages."""
@@ -66,7 +67,7 @@ class Pages:
 
     def fields_by_settings(self, origin: str) -> dict[str, str]:
         """Return the CORS headers for a request that matches no rule of a bucket."""
-        if self._is_in_settings(origin):
+        if self._origins.matches(origin):
             return {"Access-Control-Allow-Origin": origin, "Access-Control-Expose-Headers": _EXPOSED}
         return {}
 
@@ -85,7 +86,7 @@ class Pages:
         if rule is not None:
             allowed = {"Access-Control-Allow-Headers": ", ".join(names)} if names else {}
             return ReadyResponse(200, {**rule.fields(origin), **allowed})
-        if self._is_in_settings(origin):
+        if self._origins.matches(origin):
             return ReadyResponse(
                 200,
                 {
@@ -100,9 +101,6 @@ class Pages:
             "CORSResponse: This CORS request is not allowed: neither the rules of the bucket nor the setting "
             "s3.allowed_origins have this page, method and header fields",
         )
-
-    def _is_in_settings(self, origin: str) -> bool:
-        return "*" in self._origins or origin in self._origins
 
     async def _rule(self, bucket: str, origin: str, method: str, headers: Sequence[str] = ()) -> CorsRule | None:
         """Return the bucket's first CORS rule that matches a request, or None if none does.
