@@ -1,27 +1,20 @@
 """Reads the settings of buckets, the users and the server's configuration from .minio.sys."""
 
 import struct
-from collections.abc import Iterator
-from typing import TypeVar
+from contextlib import suppress
+from functools import cache, partial
+from typing import Any
 
 import msgspec
 
 from dynafs.minio_volume.model import Unreadable
+from dynafs.minio_volume.sealing import derive_key, looks_sealed, unseal
 from dynafs.minio_volume.volume import HEADER_SIZE_BYTES, Volume
 
-T = TypeVar("T")
 _TIME = struct.Struct(">qi")
-#: {subsystem: the key that turns it on}. With these, another service decides who may do what.
-_EXTERNAL = {
-    "identity_openid": "config_url",
-    "identity_ldap": "server_addr",
-    "identity_plugin": "url",
-    "identity_tls": "enable",
-    "policy_plugin": "url",
-    "policy_opa": "url",
-    "etcd": "endpoints",
-}
-_OFF = ("", "off", "false", "no", "0", "disabled")
+#: Each file has its own salt, and one start reads the files several times.
+_remembered_key = cache(derive_key)
+_ROOT_VARIABLES = "MINIO_ROOT_USER and MINIO_ROOT_PASSWORD (or MINIO_ACCESS_KEY and MINIO_SECRET_KEY)"
 
 
 class BucketSettings(msgspec.Struct):
@@ -47,11 +40,6 @@ class BucketSettings(msgspec.Struct):
         return int(max(1000 * seconds + nanoseconds // 1_000_000, 0))
 
 
-class _Setting(msgspec.Struct):
-    key: str
-    value: str
-
-
 def bucket_settings(volume: Volume, bucket: str) -> BucketSettings:
     """Return the settings of a bucket. Raises Unreadable."""
     name = f"buckets/{bucket}/.metadata.bin"
@@ -63,35 +51,28 @@ def bucket_settings(volume: Volume, bucket: str) -> BucketSettings:
         raise Unreadable(f".minio.sys/{name} is damaged: {error}") from None
 
 
-def documents(volume: Volume, folder: str, kind: type[T], ending: str = "") -> Iterator[tuple[str, T]]:
-    """Yield the relative path and JSON of each file with an ending below a folder of config/. Raises Unreadable."""
-    for path, data in (one for one in volume.system_files(f"config/{folder}") if one[0].endswith(ending)):
-        name = f".minio.sys/config/{folder}/{path}".removesuffix("/")
-        if not data.lstrip().startswith(b"{"):
-            raise Unreadable(f"{name} is encrypted, by a KMS key or by the root password, or it is damaged")
-        try:
-            yield path, msgspec.json.decode(data, type=kind)
-        except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
-            raise Unreadable(f"{name} is damaged: {error}") from None
+def plain_document(data: bytes) -> dict[str, Any] | None:
+    """Return the JSON object in a file, or None. The first byte does not tell, since a salt can begin with any."""
+    with suppress(msgspec.DecodeError, UnicodeError, RecursionError):
+        return msgspec.json.decode(data, type=dict[str, Any])
+    return None
 
 
-def access_settings(volume: Volume) -> list[str]:
-    """Return the server's stored settings that change who may do what. Raises Unreadable."""
-    found = []
-    for _, subsystems in documents(volume, "config.json", dict[str, msgspec.Raw]):
-        found += [name for name in _EXTERNAL if any(_is_on(name, one) for one in _targets(subsystems, name))]
-        if any((target.get("root_access") or "on") in _OFF for target in _targets(subsystems, "api")):
-            found.append("api root_access=off")
-    return found
+def config_document(path: str, data: bytes, user: str, password: str) -> dict[str, Any]:
+    """Return the JSON object in a file below config/, which the root's credentials may have sealed.
 
-
-def _is_on(subsystem: str, target: dict[str, str]) -> bool:
-    return target.get(_EXTERNAL[subsystem], "") not in _OFF and (target.get("enable") or "on") not in _OFF
-
-
-def _targets(subsystems: dict[str, msgspec.Raw], name: str) -> list[dict[str, str]]:
-    try:
-        targets = msgspec.json.decode(subsystems.get(name, b"null"), type=dict[str, list[_Setting] | None] | None)
-    except msgspec.DecodeError:
-        return []  # until October 2019, the file had another form
-    return [{one.key: one.value.lower() for one in settings or ()} for settings in (targets or {}).values()]
+    Raises Unreadable.
+    """
+    name = f".minio.sys/config/{path}"
+    if (document := plain_document(data)) is not None:
+        return document
+    if data.startswith(b"\1") and b'"kmskey"' in data:
+        raise Unreadable(f"{name} is encrypted by a KMS key")
+    if not looks_sealed(data):
+        raise Unreadable(f"{name} is damaged")
+    key_for = partial(_remembered_key, f"{user}:{password}".encode(errors="surrogateescape"))
+    if not password or (document := plain_document(unseal(data, key_for) or b"")) is None:
+        cause = "the given ones do not open it, or it is damaged" if password else "none are given"
+        advice = f"set {_ROOT_VARIABLES} to the pair that MinIO last ran with"
+        raise Unreadable(f"{name} is encrypted by the root's credentials, and {cause}; {advice}")
+    return document

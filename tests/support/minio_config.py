@@ -3,6 +3,8 @@
 import base64
 import json
 
+from minio import crypto
+
 from tools.stress.migration.old_formats import FsVolume
 
 NEVER = "1970-01-01T00:00:00Z"
@@ -45,3 +47,14 @@ def policy(name, document=READ, **fields):
 
 def attached(holder, names, **fields):
     return {f"iam/policydb/{holder}.json": {"version": 1, "policy": names, **fields}}
+
+
+def settings(**subsystems):
+    """Return a config.json. Each subsystem has the keys and values of its only target."""
+    lists = {name: [{"key": key, "value": value} for key, value in one.items()] for name, one in subsystems.items()}
+    return {"config.json": {name: {"_": one} for name, one in lists.items()}}
+
+
+def sealed(files, password):
+    """Return the files as MinIO's own library seals them."""
+    return {name: crypto.encrypt(json.dumps(one).encode(), password) for name, one in files.items()}

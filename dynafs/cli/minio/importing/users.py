@@ -1,19 +1,31 @@
-"""Reads MinIO's users from its volume, in the form of an export, which `KeyImport` translates."""
+"""Puts the users of MinIO's volume into the form of an export, which `KeyImport` translates."""
 
-import base64
+from collections.abc import Collection
 from datetime import datetime
-from typing import Annotated, TypeVar
+from typing import Annotated, Any, TypeVar
 
 import msgspec
 
 from dynafs.api.spec import KeySpec
 from dynafs.cli.minio.archive import Archive, Attachment, Group, ServiceAccount, User
+from dynafs.cli.minio.importing.iam_files import (
+    ACCOUNTS,
+    GROUPS,
+    OF_EXTERNAL,
+    OF_GROUPS,
+    OF_USERS,
+    POLICIES,
+    USERS,
+    Documents,
+    Key,
+    claims_of,
+    path_of,
+)
 from dynafs.cli.minio.importing.report import Report
 from dynafs.cli.minio.keys import KeyImport
 from dynafs.core.access.key import FIRST_KEY_ID, FIRST_KEY_NAME
 from dynafs.core.access.minio.documents import MinioPolicy, MinioStatement
-from dynafs.minio_volume import Unreadable, Volume
-from dynafs.minio_volume.settings import documents
+from dynafs.minio_volume import Unreadable
 
 T = TypeVar("T")
 DEFAULT_ROOT = "minioadmin"
@@ -33,7 +45,6 @@ class _Credentials(msgspec.Struct, rename="camel"):
     status: str = "on"
     parent_user: str = ""
     name: str = ""
-    session_token: str = ""
     expiration: Annotated[datetime, msgspec.Meta(tz=True)] | None = None
 
 
@@ -53,28 +64,28 @@ class _StoredPolicy(msgspec.Struct, rename="pascal"):
     statement: list[MinioStatement] | None = None
 
 
-def read_users(volume: Volume) -> Archive:
-    """Return all users, groups and policies. Raises Unreadable for any one of them, since it might have a Deny."""
-    users = _by_name(volume, "users", "/identity.json", _Identity)
-    accounts = _by_name(volume, "service-accounts", "/identity.json", _Identity)
+def archive_of(documents: Documents, deleted: Collection[Key]) -> Archive:
+    """Return all users, groups and policies. Raises Unreadable."""
+    users = _table(documents, USERS, _Identity)
+    accounts = _table(documents, ACCOUNTS, _Identity)
     policies = {
         name: MinioPolicy([MinioStatement("Allow", action=actions, resource="arn:aws:s3:::*")] if actions else [])
         for name, actions in _BUILT_IN.items()
+        if (POLICIES, name) not in deleted
     }
-    for name, stored in _by_name(volume, "policies", "/policy.json", _StoredPolicy).items():
+    for name, stored in _table(documents, POLICIES, _StoredPolicy).items():
         if stored.policy is None and stored.statement is None:
             raise Unreadable(f"the policy {name} has no statements")
         policies[name] = stored.policy or MinioPolicy(stored.statement)
-    archive = Archive(
+    return Archive(
         {name: User(one.credentials.status, one.credentials.secret_key) for name, one in users.items()},
-        {name: _account(name, one.credentials) for name, one in accounts.items()},
-        _by_name(volume, "groups", "/members.json", Group),
+        {name: _account(name, one.credentials, claims_of(documents[ACCOUNTS, name])) for name, one in accounts.items()},
+        _table(documents, GROUPS, Group),
         policies,
-        _by_name(volume, "policydb/users", ".json", Attachment),
-        _by_name(volume, "policydb/groups", ".json", Attachment),
-        _by_name(volume, "policydb/sts-users", ".json", Attachment),
+        _table(documents, OF_USERS, Attachment),
+        _table(documents, OF_GROUPS, Attachment),
+        _table(documents, OF_EXTERNAL, Attachment),
     )
-    return archive if users or accounts or policies.keys() - _BUILT_IN.keys() else NO_USERS
 
 
 def keys_of(archive: Archive, root_user: str, report: Report) -> dict[str, KeySpec]:
@@ -100,18 +111,22 @@ def keys_of(archive: Archive, root_user: str, report: Report) -> dict[str, KeySp
     return wanted.keys
 
 
-def _by_name(volume: Volume, folder: str, ending: str, kind: type[T]) -> dict[str, T]:
-    found = documents(volume, f"iam/{folder}", kind, ending)
-    return {path.removesuffix(ending): document for path, document in found}
+def _table(documents: Documents, table: str, kind: type[T]) -> dict[str, T]:
+    found = {}
+    for key in (key for key in documents if key[0] == table):
+        try:
+            found[key[1]] = msgspec.json.decode(msgspec.json.encode(documents[key]), type=kind)
+        except (ValueError, RecursionError) as error:
+            raise Unreadable(f".minio.sys/config/{path_of(key)} is damaged: {error}") from None
+    return found
 
 
-def _account(name: str, credentials: _Credentials) -> ServiceAccount:
+def _account(name: str, credentials: _Credentials, token: dict[str, Any]) -> ServiceAccount:
     """A service account's own policy is inside its token."""
     try:
-        payload = base64.urlsafe_b64decode(credentials.session_token.split(".")[1] + "==")
-        claims = msgspec.json.decode(payload, type=_Claims)
+        claims = msgspec.convert(token, _Claims)
         policy = None if claims.kind == "inherited-policy" else msgspec.json.decode(claims.policy, type=MinioPolicy)
-    except (IndexError, ValueError, RecursionError) as error:
+    except (ValueError, RecursionError) as error:
         raise Unreadable(f"the policy of the service account {name} cannot be read: {error}") from None
     return ServiceAccount(
         credentials.status,

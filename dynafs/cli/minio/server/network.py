@@ -83,7 +83,6 @@ def translate_names(found: Translation) -> None:
     for name in ("MINIO_SERVER_URL", "MINIO_API_CORS_ALLOW_ORIGIN"):
         if value := found.take(name):
             found.set(name, REPLACEMENTS[name], value)
-    found.default("DYNAFS_S3_ALLOWED_ORIGINS", "*")
     found.default("DYNAFS_S3_LOCALHOST_BUCKETS", "false")
 
 

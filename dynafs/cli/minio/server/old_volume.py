@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from dynafs.cli.minio.importing.report import ImportRefused, Report
 from dynafs.cli.minio.importing.room import Room
+from dynafs.cli.minio.importing.server_plan import is_slow_to_open
 from dynafs.cli.minio.importing.state import IMPORTER, ImportState, begin_state, read_state
 from dynafs.cli.minio.importing.survey import Survey
 from dynafs.cli.minio.server.credentials import root_in
@@ -25,6 +26,7 @@ from dynafs.core.ring.survival import domains_of
 from dynafs.errors import DynafsError
 from dynafs.local.storage.first_start import check_first_start, was_used
 from dynafs.local.storage.other_stores import check_no_other_store
+from dynafs.minio_volume import Unreadable, Volume
 from dynafs.minio_volume.model import SYSTEM
 from dynafs.minio_volume.volume import bucket_folders
 
@@ -85,6 +87,18 @@ class OldVolume:
 
     def begin(self, found: Translation) -> None:
         """Create the store, unless a first look finds a reason to refuse. Raises ImportRefused, OSError."""
+        self._take_first_look(found)
+        is_in_place = list(self.stores) == [drive / STORE_FOLDER for drive in self.drives]
+        drives = [str(drive.absolute()) for drive in self.drives]
+        state = ImportState(
+            phase="importing", importer=IMPORTER, drives=drives, is_in_place=is_in_place, folders=self.folders
+        )
+        begin_state(self.stores, state)
+
+    def _take_first_look(self, found: Translation) -> None:
+        with suppress(Unreadable):  # the survey reports it
+            if is_slow_to_open(Volume(self.drives)):
+                return
         report = Report()
         survey = Survey(self.drives, root_in(found), report)
         deadline_s = time.monotonic() + FIRST_LOOK_S
@@ -92,12 +106,6 @@ class OldVolume:
         report.check("`dynafs minio import DRIVE --dry-run`")
         if is_whole:
             self.room(found).check(survey)
-        is_in_place = list(self.stores) == [drive / STORE_FOLDER for drive in self.drives]
-        drives = [str(drive.absolute()) for drive in self.drives]
-        state = ImportState(
-            phase="importing", importer=IMPORTER, drives=drives, is_in_place=is_in_place, folders=self.folders
-        )
-        begin_state(self.stores, state)
 
 
 def located(data: Path, state: ImportState) -> tuple[list[Path], ImportState]:

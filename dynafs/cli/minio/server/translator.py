@@ -8,6 +8,7 @@ from dynafs.cli.minio.server.credentials import apply_image_defaults, translate_
 from dynafs.cli.minio.server.drives import directories_of, translate_drives, translate_marks
 from dynafs.cli.minio.server.network import free_address, translate_addresses, translate_certificate, translate_names
 from dynafs.cli.minio.server.old_volume import OldVolume
+from dynafs.cli.minio.server.origins import translate_origins
 from dynafs.cli.minio.server.translation import Translation
 from dynafs.cli.minio.server.variables import judge_the_rest, read_variable_file
 from dynafs.cli.minio.server.volumes import follow_volume
@@ -48,10 +49,12 @@ def translate(options: Options, environment: Mapping[str, str]) -> tuple[Transla
     if volume is not None and volume.is_new:
         volume.begin(found)
         found.translated.append(f"MinIO's volume -> an import into {' '.join(map(str, volume.stores))}")
+    stores = directories if volume is None else list(volume.stores)
+    translate_origins(found, stores)
     if not (found.own(ID_VARIABLE) or environment.get(f"{ID_VARIABLE}_FILE")):
         command = login_command(directories[0])
         found.translated.append(f"no MINIO_ROOT_USER -> a generated key instead of minioadmin; `{command}` prints it")
-    return found, directories if volume is None else list(volume.stores)
+    return found, stores
 
 
 def translate_root(environment: Mapping[str, str]) -> Translation:

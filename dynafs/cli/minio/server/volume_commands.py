@@ -57,6 +57,7 @@ def import_volume(
         from dynafs.cli.minio.importing.state import read_state  # noqa: PLC0415
         from dynafs.cli.minio.importing.survey import Survey  # noqa: PLC0415
         from dynafs.cli.minio.server.credentials import root_in  # noqa: PLC0415
+        from dynafs.cli.minio.server.origins import carry_origins  # noqa: PLC0415
         from dynafs.cli.minio.server.translator import translate_import  # noqa: PLC0415
         from dynafs.cli.nodes.imported import ONLY_VARIABLE, GivenDirectories, present_state  # noqa: PLC0415
 
@@ -74,6 +75,7 @@ def import_volume(
             return
         if volume.is_new:
             volume.begin(found)
+        carry_origins(volume.stores, root_in(found))
         state = present_state(GivenDirectories(volume.stores)) or read_state(volume.stores)
     if state is None or state.phase != "complete":
         found.variables[ONLY_VARIABLE] = "true"
