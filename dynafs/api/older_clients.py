@@ -23,7 +23,7 @@ from dynafs.core.files.lifecycle import Lifecycle
 T = TypeVar("T")
 
 CURRENT_FORMAT: Mapping[str, str] = {FORMAT: "2"}
-CURRENT_SPEC_FORMAT: Mapping[str, str] = {**CURRENT_FORMAT, SPEC_FORMAT: "5"}
+CURRENT_SPEC_FORMAT: Mapping[str, str] = {**CURRENT_FORMAT, SPEC_FORMAT: "6"}
 
 
 class _Narrowing(NamedTuple):

@@ -12,6 +12,7 @@ from dynafs.api.notifications import TargetSpec
 from dynafs.api.oidc import ProviderSpec, RoleSpec
 from dynafs.api.result import Result
 from dynafs.api.scalars import BucketName, Copies, Count
+from dynafs.core.access.minio.marks import PolicyRules
 from dynafs.core.access.rights import BucketRight, ClusterRight
 from dynafs.core.files.acl_controls import Ownership, Switch
 from dynafs.core.files.acls import AclMode
@@ -31,7 +32,7 @@ class BucketSpec(NewBucket, frozen=True, kw_only=True):
     """A bucket in a spec.
 
     A field that is given replaces that setting as a whole, and the others stay as they are. Pruning does not remove
-    `encryption`, `blocked_encryption`, `quota_counts_uploads` or `website`.
+    `encryption`, `blocked_encryption`, `quota_counts_uploads`, `website`, `policy_rules` or `minio_policy`.
 
     for_copies: r and w apply only if the cluster has this many replicas.
     owner: the key that may do everything in the bucket, as if it had created it.
@@ -43,6 +44,9 @@ class BucketSpec(NewBucket, frozen=True, kw_only=True):
     encryption: the default encryption of new objects, or empty for none.
     blocked_encryption: the encryption that new objects must not use, or empty for none.
     quota_counts_uploads: as in `Bucket`.
+    policy_rules: by whose rules the policy is read. An import from MinIO marks a bucket with "minio". With "both",
+        requests without a key need the consent of both.
+    minio_policy: under "minio", the policy that MinIO had stored, whose statements do not apply to keys.
     """
 
     for_copies: Copies | UnsetType = UNSET
@@ -64,6 +68,8 @@ class BucketSpec(NewBucket, frozen=True, kw_only=True):
     website: Website | UnsetType = UNSET
     blocked_encryption: Literal["SSE-C", ""] | UnsetType = UNSET
     quota_counts_uploads: bool | UnsetType = UNSET
+    policy_rules: PolicyRules | UnsetType = UNSET
+    minio_policy: str | UnsetType = UNSET
 
 
 class KeySpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

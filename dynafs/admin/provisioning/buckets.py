@@ -16,7 +16,7 @@ from dynafs.admin.provisioning.settings import SETTINGS, value_of
 from dynafs.admin.provisioning.versioning import exported_versioning, plan_versioning
 from dynafs.api.spec import BucketSpec, SpecChange
 from dynafs.core.access import ANONYMOUS_ID, Action
-from dynafs.core.access.policy.bucket_rules import policy_text
+from dynafs.core.access.policy.bucket_rules import mark_of, policy_text
 from dynafs.core.access.rights import BUCKET_RIGHTS, given_by
 from dynafs.core.files import BucketPolicy, quota, website
 from dynafs.core.files.acl_controls import SWITCHES
@@ -47,6 +47,8 @@ def export_bucket(state: State, name: str) -> BucketSpec:
         fields["owner"] = settings[MAKER]
     fields["public"] = state.keys[ANONYMOUS_ID].grants.get(name)
     fields["policy"] = policy_text(settings) or None
+    if (mark := mark_of(settings)).rules != "amazon":
+        fields |= {"policy_rules": mark.rules, "minio_policy": mark.minio_policy or None}
     fields["notifications"] = rules_of(settings) or None
     fields |= {setting: value_of(setting, settings) for setting in SETTINGS}
     fields["file_acls"] = exported_mode(settings)

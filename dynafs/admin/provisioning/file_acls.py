@@ -6,9 +6,9 @@ from functools import partial
 from msgspec import UNSET
 
 from dynafs.admin.provisioning.plan import Plan, Step
+from dynafs.admin.provisioning.policies import wanted_policy
 from dynafs.api.spec import BucketSpec
 from dynafs.core.access import ANONYMOUS_ID, Action
-from dynafs.core.access.policy import parse_policy
 from dynafs.core.access.policy.bucket_rules import rules_of
 from dynafs.core.access.policy.visitors import grants_files, opens_files
 from dynafs.core.files.acls import SETTING, AclMode, mode_of
@@ -56,5 +56,5 @@ def _opens(plan: Plan, name: str, spec: BucketSpec, settings: Mapping[str, str])
     """Return whether the spec makes files of a private bucket public."""
     if grants_files(plan.state.keys[ANONYMOUS_ID], name) or opens_files(name, rules_of(name, settings).policy):
         return False
-    policy = parse_policy(spec.policy, name, is_stored=True) if spec.policy else None
+    policy = wanted_policy(name, spec, settings)
     return grants_files(plan.anonymous, name) or opens_files(name, policy)

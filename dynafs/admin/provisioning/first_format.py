@@ -10,8 +10,15 @@ from dynafs.core.files.lifecycle import Lifecycle
 _ADVICE = "needs format = 2 in a table [spec], and a client of 0.3.0 or later"
 
 
+def in_fifth_format(spec: Spec) -> Spec:
+    """Return the part of an export that 1.1.0 can decode."""
+    buckets = {name: replace(one, policy_rules=UNSET, minio_policy=UNSET) for name, one in spec.buckets.items()}
+    return replace(spec, buckets=buckets)
+
+
 def in_fourth_format(spec: Spec) -> Spec:
     """Return the part of an export that 0.5.0 can decode."""
+    spec = in_fifth_format(spec)
     buckets = {name: replace(one, quota_counts_uploads=UNSET) for name, one in spec.buckets.items()}
     return replace(spec, buckets=buckets, cluster=UNSET)
 

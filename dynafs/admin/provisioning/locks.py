@@ -2,8 +2,8 @@
 
 from dynafs.admin.provisioning.keys import planned_key
 from dynafs.admin.provisioning.plan import Plan
+from dynafs.admin.provisioning.policies import wanted_policy
 from dynafs.core.access import AccessKey
-from dynafs.core.access.policy import parse_policy
 from dynafs.core.access.policy.lock_admins import is_lock_admin, is_operator, key_warning, owner_warning, policy_warning
 from dynafs.core.files.versioning import versioning_of
 from dynafs.objects.catalog.buckets import MAKER
@@ -20,9 +20,10 @@ def warn_of_lock_admins(plan: Plan) -> None:
     changed = {change.at for step in plan.steps for change in step.changes}
     for name in sorted((locked | new) & spec.buckets.keys()):
         at = ("buckets", name, "policy")
-        text = spec.buckets[name].policy
+        settings = state.buckets[name].settings if name in state.buckets else {}
         is_news = name in new or at in changed
-        if text and is_news and (warning := policy_warning(parse_policy(text, name, is_stored=True), name)):
+        policy = wanted_policy(name, spec.buckets[name], settings) if is_news else None
+        if policy and (warning := policy_warning(policy, name)):
             plan.warn(at, warning)
     owners = {name: _owner(plan, name) for name in sorted(new)}
     for section, keys, specs in ("keys", state.keys, spec.access_keys), ("roles", state.roles, spec.roles or {}):

@@ -132,7 +132,7 @@ class SpecFile:
                 self._refuse((*at, field), f"unknown setting; use {', '.join(known)}{hint}")
                 continue
             try:
-                given = self._given(at, field, value)
+                given = self._given(at, field, value, is_minio=table.get("policy_rules") == "minio")
                 msgspec.convert(given, kind)
                 fields |= given
             except msgspec.ValidationError as error:
@@ -145,23 +145,24 @@ class SpecFile:
                 self._refuse((*at, field), str(error))
         return msgspec.convert(fields, kind)
 
-    def _given(self, at: Place, field: str, value: object) -> dict[str, object]:
+    def _given(self, at: Place, field: str, value: object, *, is_minio: bool) -> dict[str, object]:
         """Return a setting as the API has it. Raises _ValueInvalid, RequestInvalid, ValueError."""
         if field not in (*_SOURCES["secret"], "url_file", "url_env", "policy_file"):
             return {field: _plain((*at, field), field, value)}
         if not isinstance(value, str):
             raise ValueError("write its name in quotes")  # noqa: TRY004
         if field == "policy_file":
-            return {"policy": self._policy(value, str(at[1]) if at[0] == "buckets" else None)}
+            return {"policy": self._policy(value, str(at[1]) if at[0] == "buckets" else None, is_minio=is_minio)}
         return {field.partition("_")[0]: self._secret(field, value)}
 
-    def _policy(self, name: str, bucket: str | None) -> str:
+    def _policy(self, name: str, bucket: str | None, *, is_minio: bool) -> str:
         """Return the policy in a file. It is validated here, where its lines are known. Raises ValueError."""
         try:
             file = read_policy_file(self._folder / user_path(name))
         except OSError as error:
             raise ValueError(message_of(error)) from None
-        if problems := problems_of(file.text, bucket, is_stored=True):
+        # MinIO's rules accept more, and what they accept depends on the bucket's mark.
+        if not is_minio and (problems := problems_of(file.text, bucket, is_stored=True)):
             raise ValueError(file.describe(problems[0]))
         return file.text
 
@@ -177,7 +178,7 @@ class SpecFile:
 
 def _plain(at: Place, field: str, value: Any) -> Any:
     """Return a value as the API has it. Raises _ValueInvalid, ValueError."""
-    if field == "policy" and isinstance(value, dict):
+    if field in ("policy", "minio_policy") and isinstance(value, dict):
         return msgspec.json.encode(value).decode() if value else ""
     if field == "default_retention" and value == {}:
         return None

@@ -11,6 +11,7 @@ from dynafs.cli.spec.secret_files import TARGET_PREFIX
 from dynafs.cli.spec.toml_text import dotted, inline, verbatim
 from dynafs.core.access.provider import PROVIDER_PREFIX
 
+_POLICIES = ("policy", "minio_policy")
 _SIGNS = {"add": "+", "change": "~", "remove": "-"}
 
 
@@ -32,7 +33,7 @@ def spec_text(spec: Spec, secret_files: Mapping[str, str]) -> str:
             if section == "targets" and TARGET_PREFIX + name in secret_files:
                 del fields["url"]
                 fields["url_file"] = secret_files[TARGET_PREFIX + name]
-            policy = [f"policy = {verbatim(fields.pop('policy'))}"] if "policy" in fields else []
+            policy = [f"{field} = {verbatim(fields.pop(field))}" for field in _POLICIES if field in fields]
             lines += ["", f"[{dotted((section, name))}]", *_assignments(fields), *policy]
             for field, value in fields.items():
                 for rule in value if _is_rules(value) else ():
@@ -44,7 +45,7 @@ def change_lines(change: SpecChange) -> Iterator[str]:
     """Yield a change as a diff. Of rules and tables, only the entries that differ."""
     place = dotted(change.at)
     field = str(change.at[-1])
-    entries = _policy_entries if change.at[2:] == ("policy",) else _entries
+    entries = _policy_entries if change.at[2:] == (field,) and field in _POLICIES else _entries
     before, after = (entries(place, _readable(field, value)) for value in (change.before, change.after))
     if set(before) == set(after):
         yield f"{_SIGNS[change.action]} {place}{' (order of rules)' if before else ''}"

@@ -34,7 +34,7 @@ SPEC_FORMATS = (
     HeaderField(
         SPEC_FORMAT,
         "`3` also includes websites and default encryption, `4` also blocked encryption, `5` also `cluster` "
-        "and `quota_counts_uploads`",
+        "and `quota_counts_uploads`, `6` also `policy_rules` and `minio_policy`",
         _TEXT,
     ),
 )

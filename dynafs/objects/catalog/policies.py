@@ -18,8 +18,18 @@ from typing import NamedTuple
 import msgspec
 
 from dynafs.cluster.membership.cluster import Cluster
-from dynafs.core.access.policy import Policy, parse_policy
-from dynafs.core.access.policy.bucket_rules import NO_RULES, POLICY, BucketRules, policy_text, rules_of
+from dynafs.core.access.minio.marks import UNMARKED, Mark, parse_bucket_policy
+from dynafs.core.access.policy import Policy
+from dynafs.core.access.policy.bucket_rules import (
+    MINIO_POLICY,
+    NO_RULES,
+    POLICY,
+    POLICY_RULES,
+    BucketRules,
+    mark_of,
+    policy_text,
+    rules_of,
+)
 from dynafs.core.access.policy.document import is_reformatted
 from dynafs.core.files import acls
 from dynafs.core.files.acl_controls import LEGACY_POLICY, switches_of
@@ -145,38 +155,65 @@ class BucketPolicies:
         text = policy_text(settings, LEGACY_POLICY)
         return text if text and await self._public.rights(bucket) else ""
 
+    async def mark(self, bucket: str) -> Mark:
+        """Return by which rules a bucket's policy is read, as far as that is known."""
+        if not self.support.is_enabled(features.MINIO_RULES):
+            return UNMARKED
+        return mark_of(await self._settings.shown(bucket))
+
     async def is_public(self, bucket: str) -> bool:
         """Return whether its policy, ACL or a public grant opens some of a bucket. Raises NotFound, ReadQuorumLost."""
         return rules_of(bucket, await self._settings.read(bucket)).is_public or await self._public.has_any(bucket)
 
-    async def replace(self, bucket: str, document: str | bytes, only_if: WriteCondition | None = None) -> None:
-        """Store a bucket's policy.
+    async def compiled(self, bucket: str, document: str | bytes, mark: Mark | None = None) -> Policy:
+        """Return a policy that a bucket may get, under its own mark or a new one.
 
-        only_if: a condition on the `policy_etag` of the current policy.
-        Raises PolicyInvalid, PublicAccessBlocked, NotSafe, and the errors of `BucketSettings.change`.
+        Raises PolicyInvalid, NotFound, ReadQuorumLost.
         """
+        if mark is None and self.support.may_be_enabled(features.MINIO_RULES):
+            mark = mark_of(await self._settings.read(bucket))
         try:
-            policy = parse_policy(document, bucket)
+            return parse_bucket_policy(document, bucket, mark or UNMARKED)
         except PolicyInvalid:
             # Programs keep setting the policy that an earlier release has accepted from them.
-            policy = parse_policy(document, bucket, is_stored=True)
+            policy = parse_bucket_policy(document, bucket, mark or UNMARKED, is_stored=True)
             if not is_reformatted(await self.read(bucket), policy.text):
                 raise
-        await self._store(bucket, policy, only_if)
+            return policy
 
-    async def remove(self, bucket: str, only_if: WriteCondition | None = None) -> None:
-        """Remove the policy, if there is one. Raises what `BucketSettings.change` raises."""
-        await self._store(bucket, None, only_if)
+    async def replace(
+        self, bucket: str, document: str | bytes, only_if: WriteCondition | None = None, mark: Mark | None = None
+    ) -> Policy:
+        """Store a bucket's policy, and return it.
 
-    async def _store(self, bucket: str, policy: Policy | None, only_if: WriteCondition | None) -> None:
+        only_if: a condition on the `policy_etag` of the current policy.
+        mark: one that the bucket gets in the same write, so that no policy is ever read by rules it was not meant for.
+        Raises PolicyInvalid, PublicAccessBlocked, NotSafe, and the errors of `BucketSettings.change`.
+        """
+        policy = await self.compiled(bucket, document, mark)
+        await self._store(_Change(bucket, policy.text, mark, only_if))
+        return policy
+
+    async def remove(self, bucket: str, only_if: WriteCondition | None = None, mark: Mark | None = None) -> None:
+        """Remove the policy, if there is one. Raises NotSafe for a mark, and what `BucketSettings.change` raises."""
+        await self._store(_Change(bucket, "", mark, only_if))
+
+    async def set_mark(self, bucket: str, mark: Mark) -> None:
+        """Change by which rules a bucket's policy is read. Raises what `replace` raises."""
+        await self._store(_Change(bucket, None, mark))
+
+    async def _store(self, change: "_Change") -> None:
+        bucket = change.bucket
         settings = await self._settings.read(bucket)
-        change = _Change(bucket, policy, only_if, await self._legacy_text(bucket, settings))
+        change = change._replace(legacy=await self._legacy_text(bucket, settings))
         # A refused policy must not rule out a downgrade.
-        change.check(settings)
+        policy = change.checked(settings)
+        if change.mark is not None:
+            await self.support.require(features.MINIO_RULES)
         if policy is not None:
             await self.support.enable(policy)
         await self._commit(change)
-        if LEGACY_POLICY in settings:
+        if LEGACY_POLICY in settings and change.text is not None:
             # In this order, visitors always have one of both, and a retry finds what is left to do.
             await self._public.replace(bucket, (), is_operator=True)
             await self._settings.change(bucket, LEGACY_POLICY, "")
@@ -205,28 +242,35 @@ class BucketPolicies:
 class _Change(NamedTuple):
     """A requested change of a bucket's policy.
 
-    policy: the new policy, or None to remove the current one.
+    text: the new policy, empty to remove the current one, or None to keep it.
+    mark: the new mark, or None to keep it.
     legacy: the text of a policy that is in effect as a public grant, which is how older releases stored policies.
     """
 
     bucket: str
-    policy: Policy | None
-    only_if: WriteCondition | None
-    legacy: str
+    text: str | None
+    mark: Mark | None
+    only_if: WriteCondition | None = None
+    legacy: str = ""
 
-    def check(self, settings: Mapping[str, str]) -> None:
-        policy = self.policy
+    def checked(self, settings: Mapping[str, str]) -> Policy | None:
+        """Return the policy that the bucket has after the change."""
         current = policy_text(settings) or self.legacy
-        is_retry = current == (policy.text if policy else "")
-        if self.only_if and not is_retry and (failure := self.only_if.failure_of_etag(policy_etag(current))):
+        if self.only_if and current != self.text and (failure := self.only_if.failure_of_etag(policy_etag(current))):
             raise failure
-        if policy and policy.is_public and "BlockPublicPolicy" in switches_of(settings):
+        if not (text := policy_text(settings) if self.text is None else self.text):
+            return None
+        policy = parse_bucket_policy(text, self.bucket, self.mark or mark_of(settings), is_stored=True)
+        if self.text and policy.is_public and "BlockPublicPolicy" in switches_of(settings):
             raise PublicAccessBlocked(self.bucket, "BlockPublicPolicy")
+        return policy
 
     def apply(self, guard: str, settings: Mapping[str, str]) -> dict[str, str]:
-        self.check(settings)
-        policy = self.policy
-        changes = {POLICY: msgspec.json.encode(policy.text).decode() if policy else ""}
+        policy = self.checked(settings)
+        texts = {POLICY: policy.text if policy else ""}
+        if self.mark is not None:
+            texts |= {POLICY_RULES: self.mark.rules, MINIO_POLICY: self.mark.minio_policy}
+        changes = {name: text and msgspec.json.encode(text).decode() for name, text in texts.items()}
         if not (policy and policy.has_deny):
             return changes | {MAY_DENY: ""}
         if settings.get(MAY_DENY) != guard and not (MAY_DENY in settings and rules_of(self.bucket, settings).has_deny):

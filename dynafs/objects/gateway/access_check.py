@@ -41,6 +41,10 @@ _DERIVED = (*CALLER_KEYS, "s3:prefix")
 _TIMES = ("aws:currenttime", "aws:epochtime")
 #: Beginnings of condition keys that have a value without being given.
 _IMPLIED = (EXISTING_TAG, TAG_NAMES[EXISTING_TAG], CREATES_FILE)
+_MARKS = {
+    "minio": "its policy has MinIO's meaning; keys get only the new statements that deny something or name them",
+    "both": "without a key, its policy allows only what both MinIO's rules and Amazon's allow",
+}
 
 
 class _GivenContext:
@@ -92,6 +96,8 @@ class AccessCheck:
             decision = await self._decide(key, action, bucket, path, context)
             statement = await self._statement(key, bucket, decision)
             decisions.append(ActionDecision(action.permission, decision.is_allowed, decision.reason, statement))
+        if actions[0].target != "cluster" and (note := _MARKS.get((await self._authorizer.mark(bucket)).rules)):
+            notes.append(f"bucket {bucket} is marked as imported from MinIO: {note}")
         if context.absent:
             notes.append(f"evaluated without {', '.join(sorted(context.absent))}")
         # The user may have meant a folder. Say so if that would be allowed, and no statement denies the object.
@@ -138,7 +144,7 @@ class AccessCheck:
         texts = [key.policy]
         if decision.source != "key_policy":
             policies = await self._authorizer.policies(key, bucket)
-            texts = [policy.text for policy in policies if policy.text != key.policy]
+            texts = [policy.plain_text for policy in policies if policy.text != key.policy]
         try:
             statements = json.loads(texts[0])["Statement"]
             statement = statements[decision.statement] if isinstance(statements, list) else statements

@@ -20,6 +20,7 @@ from contextlib import suppress
 
 from dynafs.core.access import ANONYMOUS_ID, AccessKey, Action, Right
 from dynafs.core.access.key import ROOT_KEY
+from dynafs.core.access.minio.marks import Mark
 from dynafs.core.access.policy import NO_CONTEXT, Decision, Policy, RequestContext
 from dynafs.core.access.policy.bucket_rules import NO_RULES, BucketRules, rules_of
 from dynafs.core.access.policy.evaluation import UNMATCHED, decided_by, evaluate, facts_of
@@ -282,6 +283,10 @@ class Authorizer:
             rules = self._policies.last_known(bucket)
         session_policy = key.limit if isinstance(key, SessionKey) else None
         return tuple(filter(None, (key.parsed_policy, rules.policy, session_policy)))
+
+    async def mark(self, bucket: str) -> Mark:
+        """Return by which rules a bucket's policy is read."""
+        return await self._policies.mark(bucket)
 
     async def listed(
         self, key: AccessKey, rows: Iterable[tuple[str, Version]], context: RequestContext = NO_CONTEXT

@@ -1,6 +1,5 @@
 """Translates the stored settings of a bucket into a spec, with the parsers of the S3 API."""
 
-import json
 from collections.abc import Callable
 from functools import partial
 from typing import Any, NamedTuple
@@ -9,7 +8,8 @@ import msgspec
 
 from dynafs.api.spec import BucketSpec
 from dynafs.cli.minio.importing.report import Report
-from dynafs.core.access.policy import parse_policy
+from dynafs.core.access.minio.documents import read_bucket_policy
+from dynafs.core.access.minio.strangers import for_strangers
 from dynafs.core.files import lifecycle
 from dynafs.core.files.quota import Limit, Quota
 from dynafs.core.files.tags import BUCKET_TAGS_MAX, decoded_tags
@@ -25,7 +25,6 @@ from dynafs.objects.catalog.bucket_settings import stored_setting
 Note = Callable[[str], None]
 #: Fields of a `BucketSpec`.
 Fields = dict[str, Any]
-_DIFFERENCES = "reference/minio.md in the manual"
 _TRANSITIONS = ("Transition", "NoncurrentVersionTransition")
 
 
@@ -48,23 +47,26 @@ class BucketPlan(NamedTuple):
     def first_spec(self) -> BucketSpec:
         """Its settings while its objects are written: no rule may refuse, lock or delete one."""
         versioning = VersioningMode.ENABLED if self.is_versioned else msgspec.UNSET
-        return BucketSpec(versioning=versioning, object_lock=self.spec.object_lock)
+        return BucketSpec(versioning=versioning, object_lock=self.spec.object_lock, policy_rules=self.spec.policy_rules)
 
 
 #: Without its settings, a bucket is private and keeps whatever versions it has.
-UNKNOWN_BUCKET = BucketPlan(BucketSpec(versioning=VersioningMode.ENABLED))
+UNKNOWN_BUCKET = BucketPlan(BucketSpec(versioning=VersioningMode.ENABLED, policy_rules="minio"))
 
 
 class _Quota(msgspec.Struct):
     quota: Limit = 0
     size: Limit = 0
+    quotatype: str = ""
+    rate: int = 0
+    requests: int = 0
 
 
 def plan_bucket(name: str, settings: BucketSettings, report: Report) -> BucketPlan:
     """Return what a bucket becomes, without the settings that are refused."""
     subject = f"bucket {name}"
     note = partial(report.note, subject)
-    fields: Fields = {}
+    fields: Fields = {"policy_rules": "minio"}
     for what, document, translate in (
         ("versioning", settings.versioning, _versioning),
         ("Object Lock", settings.object_lock, _object_lock),
@@ -101,25 +103,13 @@ def _object_lock(document: bytes, _: Note) -> Fields:
 
 
 def _policy(bucket: str, document: bytes, note: Note) -> Fields:
-    policy = parse_policy(document, bucket)
-    whole = json.loads(policy.text)
-    listed = whole["Statement"] if isinstance(whole["Statement"], list) else [whole["Statement"]]
-    public = [one for one in listed if _is_for_everyone(one.get("Principal"))]
-    if len(public) < len(listed):
-        note("the statements of its policy that name users are left out; MinIO applied it only to anonymous clients")
-        if not public:
-            return {}
-        policy = parse_policy(json.dumps(whole | {"Statement": public}, ensure_ascii=False), bucket)
-    if policy.has_deny:
-        note("its policy has a Deny, which now also binds clients with a key; in MinIO it bound only those without")
-    if '"Condition"' in policy.text:
-        note(f"its policy has a condition; compare it with {_DIFFERENCES}")
-    return {"policy": policy.text}
-
-
-def _is_for_everyone(principal: dict[str, str | list[str]] | str | None) -> bool:
-    names = principal["AWS"] if isinstance(principal, dict) else principal
-    return "*" in (names if isinstance(names, list) else [names])
+    text, statements = read_bucket_policy(document)
+    for_strangers(statements, bucket, lambda remark: note(f"its policy, {remark}"))
+    if any(one.principals != {"*"} for one in statements):
+        note("the statements of its policy that name users are left out of every decision on a key, as in MinIO")
+    if not all(one.is_allow for one in statements):
+        note("as in MinIO, the Denies of its policy do not bind clients with a key; one that you add later will")
+    return {"policy": text, "minio_policy": text}
 
 
 def _lifecycle(document: bytes, note: Note) -> Fields:
@@ -156,7 +146,12 @@ def _tags(document: bytes, _: Note) -> Fields:
     return {"tags": dict(decoded_tags(tags_in(parse(document), BUCKET_TAGS_MAX)))}
 
 
-def _quota(document: bytes, _: Note) -> Fields:
+def _quota(document: bytes, note: Note) -> Fields:
     found = msgspec.json.decode(document, type=_Quota)
     size_bytes = found.size or found.quota
+    if found.rate or found.requests:
+        note("the limits of bandwidth and requests in its quota are not carried; dynafs has rate limits for each key")
+    if size_bytes and found.quotatype == "fifo":
+        note("its quota of type fifo is not carried: it never refused a write, and dynafs deletes nothing for a quota")
+        return {}
     return {"quota": Quota(size_bytes_max=size_bytes)} if size_bytes else {}

@@ -59,7 +59,8 @@ class BucketStatement(NamedTuple):
 def read_bucket_policy(document: str | bytes) -> tuple[str, list[BucketStatement]]:
     """Return the text and the statements of a policy in any form that MinIO or Amazon accepts. Raises PolicyInvalid."""
     text, root = read_document(document, BUCKET_POLICY_SIZE_BYTES_MAX)
-    listed = _fields(root, ("Version", "Id", "Statement")).get("Statement")
+    others = Element(tuple((name, one.value) for name, one in root.fields().items() if name.lower() != "id"))
+    listed = _fields(others, ("Version", "Statement")).get("Statement")
     return text, [_statement(one) for one in listed.items()] if listed else []
 
 

@@ -28,7 +28,7 @@ PolicyRules = Literal["amazon", "minio", "both"]
 class Mark(NamedTuple):
     """By which rules the policies of a bucket are read.
 
-    minio_policy: a policy with the statements that MinIO had stored. They do not apply to keys, as they did not there.
+    minio_policy: the policy that MinIO had stored. Its statements do not apply to keys, as they did not there.
     """
 
     rules: PolicyRules = "amazon"
@@ -36,12 +36,6 @@ class Mark(NamedTuple):
 
 
 UNMARKED = Mark()
-
-
-def mark_for(statements: Sequence[BucketStatement]) -> Mark:
-    """Return the mark of a bucket that is imported with these statements."""
-    exempt = [one for one in statements if one.concerns_keys]
-    return Mark("minio", _text_of(exempt) if exempt else "")
 
 
 def parse_bucket_policy(document: str | bytes, bucket: str, mark: Mark, *, is_stored: bool = False) -> Policy:

@@ -9,7 +9,6 @@ from dynafs.api.policies import AccessQuestion, PathAccess, PolicyDraft, PolicyP
 from dynafs.api.policy_problems import problems_of
 from dynafs.core.access import ANONYMOUS_ID, AccessKey
 from dynafs.core.access.policy.key_policies import key_policy_text
-from dynafs.core.access.policy.parser import stored_policy
 from dynafs.core.access.policy.visitors import opens_files
 from dynafs.core.files.name import check_bucket
 from dynafs.errors import NotFound, PolicyInvalid
@@ -41,11 +40,12 @@ class PolicyRoutes:
         """Replace a bucket's policy."""
         text = call.body.policy
         try:
-            await self._policies.replace(call.target, text, write_condition_of(call.request.headers))
+            policy = await self._policies.replace(call.target, text, write_condition_of(call.request.headers))
         except PolicyInvalid:
-            _valid(text, call.target)  # adds the line and the column
+            if (await self._policies.mark(call.target)).rules != "minio":
+                _valid(text, call.target)  # adds the line and the column
             raise
-        if opens_files(call.target, stored_policy(text, call.target)):
+        if opens_files(call.target, policy):
             await self._file_acls.warn_if_off(call.target)
         return _shown(text.removeprefix("\ufeff"))
 

@@ -2,7 +2,13 @@
 
 from aiohttp import web
 
-from dynafs.admin.provisioning.first_format import in_first_format, in_fourth_format, in_second_format, in_third_format
+from dynafs.admin.provisioning.first_format import (
+    in_fifth_format,
+    in_first_format,
+    in_fourth_format,
+    in_second_format,
+    in_third_format,
+)
 from dynafs.api.headers import SPEC_FORMAT
 from dynafs.api.older_clients import is_older_client
 from dynafs.api.spec import Spec, SpecChange
@@ -47,4 +53,6 @@ def _exported(call: PlainCall, spec: Spec) -> web.StreamResponse:
         spec = in_third_format(spec)
     elif call.request.headers[SPEC_FORMAT] == "4":
         spec = in_fourth_format(spec)
+    elif call.request.headers[SPEC_FORMAT] == "5":
+        spec = in_fifth_format(spec)
     return json_response(in_first_format(spec) if is_older_client(call.request.headers) else spec)

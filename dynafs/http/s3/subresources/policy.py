@@ -12,7 +12,6 @@ from aiohttp import web
 
 from dynafs.api.headers import POLICY_RULES
 from dynafs.core.access import BucketRight, Right
-from dynafs.core.access.policy import parse_policy
 from dynafs.core.access.policy.bucket_rules import mark_of, policy_text
 from dynafs.core.access.policy.visitors import opens_files
 from dynafs.core.access.rights import given_by
@@ -71,7 +70,8 @@ class PolicyOperations:
         bucket = call.bucket
         services = self._services
         await services.buckets.find(bucket)
-        policy = parse_policy(await call.body(services)[0].whole(services.upload_buffers), bucket, is_stored=True)
+        document = await call.body(services)[0].whole(services.upload_buffers)
+        policy = await services.bucket_policies.compiled(bucket, document)
         call.request.details = {"policy": policy_etag(policy.text), "is_public": policy.is_public}
         try:
             await services.bucket_policies.replace(bucket, policy.text)
