@@ -55,11 +55,12 @@ async def serve(
     origins: dict[str, Origin] | None = None,
     is_provisioning: bool = False,
     importer: Callable[[Services], Awaitable[None]] | None = None,
+    after_import: Callable[[Services], Awaitable[None]] | None = None,
 ) -> bool:
     """Run a node until `stopped` is set or an operator orders a restart; return whether it should start again.
 
     on_started: runs in the background once the node listens. The node is not ready before it ends.
-    alongside, watch: run from when the node listens until it stops.
+    alongside, watch, after_import: run from when the node listens until it stops.
     first_copies, origins: the replicas that the node's machine starts with, and where each setting came from.
     is_provisioning: if true, S3 serves nothing until `on_started` resets this flag in the node's status.
     importer: runs once the node listens. Clients are refused until it resets `is_importing` in the node's status.
@@ -87,7 +88,12 @@ async def serve(
         await starting
         if on_started is not None:
             waits.append(asyncio.create_task(_finish_start(node, on_started)))
-        lasting = {"work for the machine": alongside, "import": importer, "watch of the event loop": watch}
+        lasting = {
+            "work for the machine": alongside,
+            "import": importer,
+            "care of an earlier import": after_import,
+            "watch of the event loop": watch,
+        }
         waits += [supervised(name, partial(work, node.services)) for name, work in lasting.items() if work is not None]
         waits.append(asyncio.create_task(report_rest(node.store.is_resting)))
         tame_garbage_collector()

@@ -243,7 +243,7 @@ class OperationServices(PlacementServices):
         """Only an operator ends the further ones, so they are not for `ring check`, on which rolling restarts wait."""
         assertions = assertion_problems(self.cluster.me, self._dependencies.failed_assertions())
         return [
-            *import_problems(self.status.import_progress),
+            *import_problems(self.status),
             *map(duplicate_problem, self._dependencies.duplicates()),
             *self.own_problems(),
             *self._past_losses.problems(),

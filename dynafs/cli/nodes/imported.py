@@ -16,6 +16,7 @@ from dynafs.cli.minio.importing.server_plan import Root
 from dynafs.cli.minio.importing.state import ImportState, begin_state, read_state, traces_in, write_state
 from dynafs.cli.nodes.errors import message_with_advice
 from dynafs.cli.nodes.machine.disks import DiskCalls
+from dynafs.cli.nodes.older_import import has_older_import, mark_before_serving
 from dynafs.cli.nodes.provisioning import Provisions
 from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.config.imported_store import STORE_FOLDER, is_imported, store_in
@@ -123,18 +124,23 @@ def resuming_import(found: GivenDirectories) -> Iterator[None]:
 
 
 def importer_of(data: Path) -> Callable[[Services], Awaitable[None]] | None:
-    """Return a node's part in an incomplete import, None if there is none. Raises StoreRefused."""
+    """Return what a node must do for an import before it serves, None if nothing. Raises StoreRefused."""
     stores = [Path(one) for one in json.loads(os.environ.get(STORES_VARIABLE, "[]"))]
     if (state := read_state(stores or ([] if is_supervised() else [data]))) is None or state.phase == "complete":
-        return None
+        return partial(_open, data) if has_older_import(data) else None
     if not stores:
         raise StoreRefused(f"the import into {data} is not complete; `dynafs serve --data {data}` resumes it")
-    return partial(_lead, stores) if data.absolute() == stores[0] else partial(_follow, stores)
+    return partial(_lead, stores) if data.absolute() == stores[0] else partial(_follow, data, stores)
 
 
-async def _follow(stores: Sequence[Path], services: Services) -> None:
-    await wait_for_import(stores)
+async def _open(data: Path, services: Services) -> None:
+    await mark_before_serving(data, services)
     services.status.is_importing = False
+
+
+async def _follow(data: Path, stores: Sequence[Path], services: Services) -> None:
+    await wait_for_import(stores)
+    await _open(data, services)
 
 
 async def _lead(stores: Sequence[Path], services: Services) -> None:
@@ -148,7 +154,7 @@ async def _lead(stores: Sequence[Path], services: Services) -> None:
     is_complete = await ImportJob(services, stores, state, root).run()
     if is_complete and ONLY_VARIABLE not in os.environ:
         status.import_progress = ""
-        status.is_importing = False
+        await _open(stores[0], services)
         return
     main_pid = os.getppid() if is_supervised() else os.getpid()
     if not is_complete:

@@ -23,6 +23,7 @@ from dynafs.cli.nodes.loop_watch import LoopWatch
 from dynafs.cli.nodes.machine.copies import check_single
 from dynafs.cli.nodes.managed import ManagedDirectory
 from dynafs.cli.nodes.memory import warn_of_memory_limit
+from dynafs.cli.nodes.older_import import follow_older_import
 from dynafs.cli.nodes.origins import origins_of
 from dynafs.cli.nodes.own_ports import taken_ports
 from dynafs.cli.nodes.provisioning import is_pending, provision, provisions_of
@@ -117,6 +118,7 @@ async def _serve(settings: Settings, launch: Launch) -> bool:
     first_copies = seat.roster.first_copies if seat else None
     watch = LoopWatch(launch, settings).run
     origins = origins_of(launch, settings)
+    data = launch.data or Path(settings.node.data_dir)
     return await serve_node(
         settings,
         stopped,
@@ -127,7 +129,8 @@ async def _serve(settings: Settings, launch: Launch) -> bool:
         watch=watch,
         origins=origins,
         is_provisioning=managed is not None and _is_provisioning(managed),
-        importer=importer_of(launch.data or Path(settings.node.data_dir)),
+        importer=importer_of(data),
+        after_import=partial(follow_older_import, data),
     )
 
 

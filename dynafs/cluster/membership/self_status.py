@@ -43,6 +43,10 @@ class SelfStatus:
         self.is_importing = False
         #: how far the import has got; only the node that carries it out knows
         self.import_progress = ""
+        #: of a store that release 1.1.0 has imported: the buckets that allow more than MinIO until they are marked
+        self.exposed_buckets: list[str] = []
+        #: and whether MinIO's files may have versions that this import has missed
+        self.needs_import_audit = False
         self.first_copies = FirstCopies()
         self.master_key = MasterKeyStatus()
         #: {job: the bytes per second that an operator has ordered for all nodes, 0 for no limit}

@@ -1,0 +1,129 @@
+"""The mark of an imported bucket in specs, in `key check`, and beside older nodes."""
+
+import asyncio
+import json
+
+import pytest
+
+from dynafs.api.headers import SPEC_FORMAT
+from dynafs.api.older_clients import CURRENT_FORMAT
+from dynafs.api.spec import BucketSpec, Spec
+from dynafs.cli.minio.importing.buckets import UNKNOWN_BUCKET, plan_bucket
+from dynafs.cli.minio.importing.report import Report
+from dynafs.cli.nodes import older_import
+from dynafs.client import DynafsClient
+from dynafs.config.imported_store import STATE_FILE
+from dynafs.core.files.bucket_fields import CREATED
+from dynafs.core.files.quota import Quota
+from dynafs.errors import ServerRefused
+from dynafs.minio_volume.settings import BucketSettings
+from dynafs.node import Node
+from tests.support.lost_nodes import request, run
+from tests.support.marked_buckets import HIDE, READ_ALL, policy, statement
+
+TEXT = policy(READ_ALL, HIDE, statement("Allow", "OnlyInMinio"))
+MARKED = BucketSpec(policy=TEXT, policy_rules="minio", minio_policy=TEXT)
+
+
+@pytest.fixture
+async def node(make_cluster):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    return cluster
+
+
+@pytest.fixture
+async def client(node):
+    async with DynafsClient(node.url()) as opened:
+        await opened.apply_spec(Spec({"demo": MARKED}))
+        await opened.put("demo", "private/a", b"x")
+        yield opened
+
+
+async def status_of_private(node):
+    return (await request(node, "n1", "/v1/files/demo/private/a"))[0]
+
+
+@pytest.mark.everyday
+async def test_export_and_apply_carry_the_mark_and_older_clients_keep_it(node, client, tmp_path):
+    exported = await run(node, "export")
+    await run(node, f"export -o {tmp_path / 'spec.toml'}")
+    older = await request(node, "n1", "/v1/spec", headers={**CURRENT_FORMAT, SPEC_FORMAT: "5"})
+    assert json.loads(older[1])["buckets"]["demo"].keys().isdisjoint(("policy_rules", "minio_policy"))
+    assert not (await client.apply_spec(Spec({"demo": BucketSpec(policy=TEXT)}), prune=True)).changes
+
+    # Amazon's rules do not accept that policy, so nothing changes.
+    with pytest.raises(ServerRefused, match="OnlyInMinio"):
+        await client.apply_spec(Spec({"demo": BucketSpec(policy_rules="amazon")}))
+    assert await status_of_private(node) == 200
+    await client.apply_spec(Spec({"demo": BucketSpec(policy_rules="amazon", policy=policy(READ_ALL, HIDE))}))
+    assert "policy_rules" not in await run(node, "export")
+    assert await status_of_private(node) == 403
+
+    await run(node, f"apply -f {tmp_path / 'spec.toml'}")
+    assert await status_of_private(node) == 200
+    assert await run(node, "export") == exported
+
+
+async def test_key_check_shows_the_mark_and_public_close_works(node, client):
+    await client.make_bucket("other")
+    assert "marked as imported from MinIO" in await run(node, "key check anonymous s3:GetObjectVersion demo/a")
+    made = await client.make_key("app", grants={"*": ("read",)})
+    assert "marked" not in await run(node, f"key check {made.key.id} get other/a")
+    assert "demo" in await run(node, "public list")
+    await run(node, "public close demo", code=1)  # without a token, the native API stays open
+    assert "s3:Get*" not in await client.bucket_policy("demo")
+
+
+@pytest.mark.everyday
+@pytest.mark.parametrize(("kind", "size_bytes_max"), [("hard", 1000), ("fifo", None)])
+def test_import_marks_every_bucket_and_carries_only_a_quota_that_has_refused_writes(kind, size_bytes_max):
+    lines = []
+    settings = BucketSettings(policy=policy().encode(), quota=json.dumps({"quota": 1000, "quotatype": kind}).encode())
+    report = Report(lines.append)
+    plan = plan_bucket("demo", settings, report)
+    assert (plan.spec.quota or Quota()).size_bytes_max == size_bytes_max
+    assert (report.refused_count, "fifo" in "".join(lines)) == (0, kind == "fifo")
+    assert {plan.spec.policy_rules, plan.first_spec.policy_rules, UNKNOWN_BUCKET.spec.policy_rules} == {"minio"}
+
+
+async def test_marks_wait_for_the_last_older_node_and_the_status_names_the_exposed(make_cluster, tmp_path, monkeypatch):
+    monkeypatch.setattr(older_import, "LOOK_S", 0.05)
+    cluster = make_cluster(count=2, n=2, r=1, w=2)
+    cluster.nodes = {"n1": Node(cluster.settings("n1")), "n2": Node(cluster.settings("n2"), 12)}
+    await asyncio.gather(*(node.start() for node in cluster.nodes.values()))
+    await cluster.wait_connected()
+    services = cluster.nodes["n1"].services
+    policies = {"leaky": [READ_ALL, HIDE], "plain": [statement("Allow", "ListBucket")], "later": [READ_ALL, HIDE]}
+    specs = {name: BucketSpec(policy=policy(*some, bucket=name)) for name, some in policies.items()}
+    (tmp_path / STATE_FILE).parent.mkdir()
+    (tmp_path / STATE_FILE).write_text("{}")
+
+    async def marks():
+        return {
+            name: one.policy_rules for name, one in (await client.export_spec()).buckets.items() if one.policy_rules
+        }
+
+    async def problems():
+        return " ".join(one["text"] for one in json.loads((await request(cluster, "n2", "/v1/status"))[1])["problems"])
+
+    async with DynafsClient(cluster.url()) as client:
+        await client.apply_spec(Spec(specs))
+        for name in ("leaky", "plain"):
+            await services.bucket_settings.change(name, CREATED, "1600000000000")
+        with pytest.raises(ServerRefused, match="upgrade n2 first"):
+            await client.apply_spec(Spec({"later": BucketSpec(policy_rules="minio")}))
+        async with asyncio.timeout(30), asyncio.TaskGroup() as tasks:
+            tasks.create_task(older_import.follow_older_import(tmp_path, services))
+            while not services.status.exposed_buckets:
+                await asyncio.sleep(0.01)
+            assert "than they did in MinIO: leaky" in (text := await problems())
+            assert ("plain" in text, "later" in text, await marks()) == (False, False, {})
+            await cluster.stop("n2")
+            await cluster.start("n2")
+        assert (await marks(), "MinIO" in await problems()) == ({"leaky": "both", "plain": "both"}, False)
+
+        # The next start respects a mark that an operator has lifted.
+        await client.apply_spec(Spec({"leaky": BucketSpec(policy_rules="amazon")}))
+        await older_import.follow_older_import(tmp_path, services)
+        assert await marks() == {"plain": "both"}
