@@ -39,8 +39,8 @@ EXACT_VALUES = "X-Dynafs-Exact-Values"
 ATTRIBUTES_IN_BODY = "X-Amz-Dynafs-Attributes"
 #: In the response to GetBucketVersioning, if the bucket follows the ACLs of its files: the mode in effect.
 FILE_ACLS = "X-Dynafs-File-Acls"
-#: In the response to GetBucketPolicy, if the bucket comes from MinIO and is marked: `minio` or `both`. The policy
-#: then does not mean what it would under Amazon's rules.
+#: In the responses to GetBucketPolicy and GetBucketVersioning, if the bucket comes from MinIO and is marked: `minio`
+#: or `both`. A policy then does not mean what it would under Amazon's rules.
 POLICY_RULES = "X-Dynafs-Policy-Rules"
 #: In the response to GetBucketAcl, if everyone has a grant in the bucket. An ACL cannot show `get`, or a folder.
 PUBLIC_GRANTS = "X-Dynafs-Public-Grants"

@@ -66,6 +66,16 @@ def has_public_grants(folder: Folder) -> bool:
     return False
 
 
+def may_have_grants(folder: Folder) -> bool:
+    """Like `has_public_grants`, and true if the key may not see them."""
+    try:
+        return has_public_grants(folder)
+    except RequestFailed as error:
+        if error.status != 403:
+            raise
+    return True
+
+
 class Part(NamedTuple):
     """A rule, an action or a tag, which can be left out without harm to the others."""
 
@@ -250,21 +260,13 @@ class _Policy(Setting):
 
     def write(self, folder: Folder, value: Any) -> None:
         """Set the value. On dynafs, deleting a policy would delete the bucket's public grant with it."""
-        if value is None and self._may_have_grants(folder):
+        if value is None and may_have_grants(folder):
             try:
                 return super().write(folder, policies.placeholder(folder.bucket))
             except RequestFailed as error:  # another store, or a cluster whose policies are still grants
                 if error.is_transient or error.status == 403:
                     raise
         return super().write(folder, value)
-
-    def _may_have_grants(self, folder: Folder) -> bool:
-        try:
-            return has_public_grants(folder)
-        except RequestFailed as error:
-            if error.status != 403:
-                raise
-        return True
 
     def _body(self, value: Any) -> bytes:
         return str(value).encode()

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from urllib.parse import unquote_plus
 from xml.etree.ElementTree import Element, fromstring
 
-from dynafs.api.headers import FILE_ACLS
+from dynafs.api.headers import FILE_ACLS, POLICY_RULES
 from dynafs.core.files.acls import PRIVATE
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.documents import at, each, parse
@@ -58,6 +58,8 @@ class Folder:
     proven: set[str] = field(default_factory=set)
     #: whether the ACLs of its files count, as in `files.acls`; only dynafs says so
     acl_mode: str = "off"
+    #: by whose rules its policy is read; empty until that is known
+    policy_rules: str = ""
 
     @property
     def follows_acls(self) -> bool:
@@ -90,10 +92,12 @@ class Folder:
             raise
 
     def inspect(self) -> None:
-        """Find out whether the bucket has versioning, Object Lock and ACLs of files."""
+        """Find out whether the bucket has versioning, Object Lock, ACLs of files, and the mark of an import."""
         versioning = self.setting("get_bucket_versioning")
         self.versioning = versioning.get("Status", "")
-        self.acl_mode = at(versioning, "ResponseMetadata", "HTTPHeaders", FILE_ACLS.lower()) or "off"
+        headers = at(versioning, "ResponseMetadata", "HTTPHeaders") or {}
+        self.acl_mode = headers.get(FILE_ACLS.lower()) or "off"
+        self.policy_rules = headers.get(POLICY_RULES.lower(), self.policy_rules)
         with self.endpoint.translating("get_bucket_versioning"):
             excluded = at(parse(versioning["Xml"])[1], "ExcludedPrefixes") if self.versioning else None
         self.unversioned = tuple(str(at(one, "Prefix")) for one in each(excluded))

@@ -22,8 +22,9 @@ from dynafs.mirror.s3 import lifecycle, notifications, policies
 from dynafs.mirror.s3.configuration import SETTINGS, UNPORTABLE, Hidden, Unsupported, read_document
 from dynafs.mirror.s3.documents import normalized
 from dynafs.mirror.s3.endpoint import RequestFailed
-from dynafs.mirror.s3.public_access import website_opens_all
+from dynafs.mirror.s3.public_access import read_setting, website_opens_all
 from dynafs.mirror.s3.public_statements import edited, parts_of
+from dynafs.mirror.s3.source_policy import read_source_policy
 from dynafs.mirror.settings.access import acl_rank
 from dynafs.mirror.settings.expiring import added_expiries, first_endangered
 from dynafs.mirror.settings.narrowing import without_outdated_keys
@@ -116,6 +117,7 @@ class Carrier:
             ours = None
             self._note(_LISTING_ONLY.format(self._target.bucket))
         if name is _POLICY:
+            self._visitors.note_excess()
             ours = self._visitors.completed(ours)
         if ours is None and not setting.is_removable and name is not SettingName.DEFAULT_RETENTION:
             return True
@@ -206,11 +208,11 @@ class Carrier:
         return True
 
     def _ours(self, name: SettingName) -> Any:
-        try:
-            ours = SETTINGS[name].read(self._source)
-        except Unsupported:
-            return None
-        return policies.renamed(ours, self._source.bucket, self._target.bucket) if name is _POLICY and ours else ours
+        return (
+            read_source_policy(self._source, self._target).policy
+            if name is _POLICY
+            else read_setting(self._source, name)
+        )
 
     def _theirs(self, name: SettingName) -> Any:
         if name in self._visitors.planned:

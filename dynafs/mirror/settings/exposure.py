@@ -7,12 +7,12 @@ from dynafs.mirror.acls import HAD_PUBLIC_FILES
 from dynafs.mirror.context import Context
 from dynafs.mirror.options import SettingName
 from dynafs.mirror.report import MirrorFailed
-from dynafs.mirror.s3 import policies
 from dynafs.mirror.s3.configuration import has_public_grants
 from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.folder import Folder
 from dynafs.mirror.s3.public_access import may_be_public, read_setting
 from dynafs.mirror.s3.public_statements import edited, missing_denies
+from dynafs.mirror.s3.source_policy import read_source_policy
 from dynafs.mirror.settings.access import Access, is_open, policy_command
 from dynafs.mirror.settings.own_access import OwnAccess
 from dynafs.mirror.settings.protection import switches
@@ -70,8 +70,7 @@ def check_withheld_acls(context: Context, own: OwnAccess) -> None:
 
 
 def _policy_of_source(context: Context) -> str:
-    policy = read_setting(context.source, SettingName.POLICY)
-    return policies.renamed(policy or "", context.source.bucket, context.target.bucket)
+    return read_source_policy(context.source, context.target).policy or ""
 
 
 def _danger(source: Folder, target: Folder) -> str:

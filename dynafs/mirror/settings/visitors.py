@@ -10,7 +10,8 @@ Public access narrows before the copies, and widens only over an exact copy:
 2. It grows only if the target holds nothing but current copies, and the source's has not changed since before the
    listings. Otherwise the target may hold something that was removed from the source before that was opened.
 
-`exposure` applies both to the ACLs of files.
+`exposure` applies both to the ACLs of files. If the target would read the source's policy by other rules, and allow
+more, a narrower one takes its place (`policy_rules`). That can close the target, but only the operator opens it.
 """
 
 from collections.abc import Iterator
@@ -39,6 +40,7 @@ from dynafs.mirror.s3.public_access import (
     read_setting,
 )
 from dynafs.mirror.s3.public_statements import edited, missing_denies
+from dynafs.mirror.s3.source_policy import read_source_policy
 from dynafs.mirror.settings.access import Access, acl_rank, is_open, policy_command, shows_more
 from dynafs.mirror.settings.narrowing import narrowed, stand_ins
 from dynafs.mirror.settings.outages import Outages
@@ -54,6 +56,11 @@ _BLOCK = SettingName.PUBLIC_ACCESS_BLOCK
 _OWN_ACCESS = (
     "the target has public access that this mirror has not set, so visitors may read copies that the source hides; "
     "on dynafs, `dynafs public list` shows it"
+)
+_EXCESS = "not carried: the source's policy, because MinIO's rules differ from Amazon's, and on the target it {}"
+_CLOSED = (
+    "visitors have lost access that the source may still give, because on the target the copied policy {}; "
+    "to accept that, mirror again; to open the target anyway, give it a policy of its own"
 )
 
 
@@ -71,6 +78,8 @@ class Visitors:
         self._had_target = has_target
         #: The policies that this pass has met, each in its first spelling.
         self._spellings: list[str] = []
+        #: See `Portable`.
+        self._excess = ""
         self.own = OwnAccess(context)
         self._outages = Outages(context, inventory, self.own)
         self._skipped = frozenset(SettingName) if self._source.prefix or self._target.prefix else self._options.skipped
@@ -89,7 +98,11 @@ class Visitors:
         try:
             if found := self._read_both():
                 self._take_stock(*found)
-                self._warn_of_own_access(found[0], self._narrow(*found))
+                ours, theirs = found
+                left = self._narrow(ours, theirs)
+                if self._excess and not ours.allows() and shows_more(theirs, left):  # `outages` cannot see that
+                    self._context.report.error(self._target.name(), _CLOSED.format(self._excess))
+                self._warn_of_own_access(ours, left)
         except MirrorFailed as error:
             raise MirrorFailed(f"nothing was copied, since the target could make it public: {error}") from None
 
@@ -128,6 +141,11 @@ class Visitors:
         self._outages.check_given(ours, theirs)
         self._outages.check(ours, theirs)
 
+    def note_excess(self) -> None:
+        """Report it if the source's policy would allow more on the target."""
+        if self._excess:
+            self._context.note("", _EXCESS.format(self._excess))
+
     def completed(self, policy: str | None) -> str | None:
         """Return the source's policy with those Allows of the target that have to outlast it."""
         if not self._after_listing or (policy is None and not self._options.delete):
@@ -164,7 +182,7 @@ class Visitors:
         """Return a setting that limits this value on the source, and that the target lacks."""
         if name is _ACL and acl_rank(wanted):
             theirs = self._read(self._target, _POLICY) if self._had_target else None
-            return None if policies.has_all(theirs, self._policy_of(self._source), "Deny") else _POLICY
+            return None if policies.has_all(theirs, self._source_policy(), "Deny") else _POLICY
         if name is _POLICY and policies.is_public(wanted) and self._is_restricted(self._source):
             if not self._read_source().suspended():
                 return None
@@ -187,6 +205,12 @@ class Visitors:
             return f"not carried until the failed objects are: {held}"
         if self._may_differ_in_acls(name, wanted, theirs):
             return f"not carried until all copies have their ACLs: {held}"
+        if name is _POLICY and self._excess and not self.has_leftovers:
+            self.own.offer(name, wanted)
+            return (
+                "not carried until you confirm it: a policy that shows visitors no more than the source does; "
+                f"to publish the copies, run on the target: {self._opening_command(name, wanted)}"
+            )
         if self.has_leftovers:
             self.own.offer(name, wanted)
             return (
@@ -344,17 +368,19 @@ class Visitors:
     def _read_source(self) -> Access:
         source = replace(self._source)
         source.inspect()
-        found = self._read_access(source)
+        found = self._read_access(source, self._source_policy())
         return found._replace(acl=self.portable_acl(found.acl))
 
     def _read_target(self) -> Access:
         exists = self._had_target or (self._after_listing and not self._options.dry_run)
-        found = self._read_access(self._target) if exists else Access(self._bucket, {})
+        found = (
+            self._read_access(self._target, self._read(self._target, _POLICY)) if exists else Access(self._bucket, {})
+        )
         found = found._replace(policy=self.planned.get(_POLICY, found.policy))
         return found.with_acl(self.planned[_ACL]) if _ACL in self.planned else found
 
-    def _read_access(self, folder: Folder) -> Access:
-        policy = self._policy_of(folder)
+    def _read_access(self, folder: Folder, policy: str | None) -> Access:
+        policy = self._as_first_met(policy) if policy else None
         is_restricted = policies.is_public(policy) and self._is_restricted(folder)
         acl = self._read(folder, _ACL)
         grants: Grants = {}
@@ -362,9 +388,11 @@ class Visitors:
             grants = read_grants(folder, acl)
         return Access(self._bucket, grants, policy, acl, is_restricted, folder.acl_mode)
 
-    def _policy_of(self, folder: Folder) -> str | None:
-        policy = self._read(folder, _POLICY)
-        return self._as_first_met(policies.renamed(policy, folder.bucket, self._target.bucket)) if policy else None
+    def _source_policy(self) -> str | None:
+        policy = None
+        with self._reading(_POLICY):
+            policy, self._excess = read_source_policy(self._source, self._target)
+        return policy
 
     def _as_first_met(self, policy: str) -> str:
         """Return one text for equal policies. MinIO orders their lists anew in every response."""

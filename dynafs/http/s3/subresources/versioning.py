@@ -2,8 +2,9 @@
 
 from aiohttp import web
 
-from dynafs.api.headers import FILE_ACLS
-from dynafs.core.access.policy.bucket_rules import rules_of
+from dynafs.api.headers import FILE_ACLS, POLICY_RULES
+from dynafs.core.access.minio.marks import UNMARKED
+from dynafs.core.access.policy.bucket_rules import mark_of, rules_of
 from dynafs.core.files.versioning import VersioningMode, versioning_of
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
@@ -25,9 +26,11 @@ class VersioningOperations:
         """Show whether versioning is enabled, suspended, or was never configured."""
         settings = await self._services.bucket_settings.read(call.bucket)
         status = _STATUSES.get(versioning_of(settings).status)
-        # No mirror works without this request, so none can overlook private files for lack of a right.
+        # No mirror works without this request, so none can overlook private files or a mark for lack of a right.
         rules = rules_of(call.bucket, settings)
-        headers = {FILE_ACLS: "on" if rules.has_public_files else "private-only"} if rules.follows_acls else None
+        headers = {FILE_ACLS: "on" if rules.has_public_files else "private-only"} if rules.follows_acls else {}
+        if (mark := mark_of(settings)) != UNMARKED:
+            headers[POLICY_RULES] = mark.rules
         content = {"Status": status, "MfaDelete": settings.get(MFA_DELETE)}
         return xml_response("VersioningConfiguration", content, headers=headers)
 
