@@ -28,6 +28,8 @@ from dynafs.system import tame_garbage_collector
 
 log = get_logger()
 
+_Work = Callable[[Services], Awaitable[None]]
+
 
 def named(settings: Settings) -> Settings:
     """Return settings with a node name: the given one, else that of the data directory, else the host name.
@@ -88,13 +90,7 @@ async def serve(
         await starting
         if on_started is not None:
             waits.append(asyncio.create_task(_finish_start(node, on_started)))
-        lasting = {
-            "work for the machine": alongside,
-            "import": importer,
-            "care of an earlier import": after_import,
-            "watch of the event loop": watch,
-        }
-        waits += [supervised(name, partial(work, node.services)) for name, work in lasting.items() if work is not None]
+        waits += _start_lasting(node, alongside, importer, after_import, watch)
         waits.append(asyncio.create_task(report_rest(node.store.is_resting)))
         tame_garbage_collector()
         certificate = node.http.certificate
@@ -110,6 +106,18 @@ async def serve(
             wait.cancel()
         await node.stop()
     return restarted.is_set() and not stopped.is_set()
+
+
+def _start_lasting(
+    node: Node, alongside: _Work | None, importer: _Work | None, after_import: _Work | None, watch: _Work | None
+) -> list["asyncio.Task[None]"]:
+    lasting = {
+        "work for the machine": alongside,
+        "import": importer,
+        "care of an earlier import": after_import,
+        "watch of the event loop": watch,
+    }
+    return [supervised(name, partial(work, node.services)) for name, work in lasting.items() if work is not None]
 
 
 def _prepare_loop(node: Node) -> None:

@@ -25,20 +25,26 @@ _NOT_IN_MINIO = re.compile(
 )
 #: MinIO may grant these to strangers; dynafs never does, or not all that they cover there.
 _WITHHELD = frozenset(
-    f"s3:{name}"
-    for name in (
-        "DeleteBucketPolicy", "GetBucketPolicy", "PutBucketNotification", "PutBucketObjectLockConfiguration",
-        "PutBucketPolicy", "PutObjectRetention",
-    )
-)  # fmt: skip
+    {
+        "s3:DeleteBucketPolicy",
+        "s3:GetBucketPolicy",
+        "s3:PutBucketNotification",
+        "s3:PutBucketObjectLockConfiguration",
+        "s3:PutBucketPolicy",
+        "s3:PutObjectRetention",
+    }
+)
 #: MinIO lists versions if one of the first two is allowed, and ignores a Deny of the others for strangers.
 _DENIED_MORE = frozenset(
-    f"s3:{name}"
-    for name in (
-        "ListBucket", "ListBucketVersions", "DeleteObjectVersion", "GetObjectVersionTagging",
-        "PutObjectVersionTagging", "DeleteObjectVersionTagging",
-    )
-)  # fmt: skip
+    {
+        "s3:ListBucket",
+        "s3:ListBucketVersions",
+        "s3:DeleteObjectVersion",
+        "s3:GetObjectVersionTagging",
+        "s3:PutObjectVersionTagging",
+        "s3:DeleteObjectVersionTagging",
+    }
+)
 #: A stranger's name is empty, and these patterns match it.
 _ANYONE = re.compile(r"\**|\?\**")
 
