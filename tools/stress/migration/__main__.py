@@ -4,6 +4,10 @@
     volumes         imports what conda-forge's oldest and newest MinIO write in each layout, and the older formats
     interruptions   kills 30 imports or cuts their power, and fills the disk of five; each must resume. Needs root.
 
+With --random, each seed instead draws a layout, a history and policies for MinIO. Every object, version and permission
+must then be as in MinIO, before and after `dynafs minio remove`. Even seeds use the newest MinIO, odd ones the oldest.
+A refused import is counted by its reason, and goes on without what it has refused.
+
 MinIO and mc are installed from conda-forge unless they are on PATH. Both stores listen on loopback.
 """
 
@@ -16,6 +20,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from tests.support.ports import free_port
+from tools.checkout import UnknownRevision
 from tools.stress.clients.clients import CLIENTS, environment_of
 from tools.stress.clients.dev_cluster import DevCluster
 from tools.stress.clients.installation import SYSTEM_PATH, Missing, install
@@ -23,6 +28,7 @@ from tools.stress.clients.shell import ClientFailed, Shell, blocks
 from tools.stress.migration import source
 from tools.stress.migration.comparison import compare_conditions, compare_contents, compare_permissions
 from tools.stress.migration.interruptions import check_interruptions
+from tools.stress.migration.seeded import runner
 from tools.stress.migration.servers import ServerEnded, client
 from tools.stress.migration.volumes import check_volumes
 
@@ -57,9 +63,19 @@ def main() -> int:
     """Run each part in a temporary directory."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS, help="run only these parts")
+    parser.add_argument("--random", action="store_true", help="run drawn histories instead")
+    runner.add_options(parser)
+    options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # stops the servers, too
+    if options.random:
+        try:
+            return min(1, runner.run(options))
+        except (Missing, UnknownRevision) as error:
+            sys.exit(f"FAILED {error}")
+    if options.seed or options.against or options.keep:
+        parser.error("--seed, --against and --keep need --random")
     failures = 0
-    for name in parser.parse_args().only:
+    for name in options.only:
         with tempfile.TemporaryDirectory() as work:
             try:
                 failures += PARTS[name](Path(work))

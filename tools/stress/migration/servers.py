@@ -88,7 +88,7 @@ class Server:
             if time.time() > self.log.stat().st_mtime + SILENCE_S_MAX:
                 raise TimeoutError(self.log.read_text()[-3000:])
             yield
-            time.sleep(0.02)
+            time.sleep(0.05)
         raise ServerEnded(code, self.log.read_text())
 
     def pids(self) -> list[int]:

@@ -1,0 +1,112 @@
+"""MinIO's side of a seed: the volume that its history leaves, and MinIO's answers about that. Both are kept on disk."""
+
+import shutil
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+
+import msgspec
+
+from tools.stress.migration.seeded.caller import Caller
+from tools.stress.migration.seeded.permissions import DENY, STRANGER, permission, probes_for
+from tools.stress.migration.seeded.plan import Plan
+from tools.stress.migration.seeded.questions import Answer, Question, answer_to, questions_about
+from tools.stress.migration.seeded.source import Pool, Programs, Source
+from tools.stress.migration.source import ROOT_PASSWORD, ROOT_USER
+
+#: How often MinIO is started to repeat the questions that dynafs answers differently, and how often it gets them then.
+RESTARTS, REPEATS = 3, 5
+
+
+class Record(msgspec.Struct):
+    """plan: its text. secrets: of all callers. answers: for each question, the different ones that MinIO has given."""
+
+    plan: str
+    pools: list[Pool]
+    secrets: dict[str, str]
+    answers: list[tuple[Question, list[Answer]]]
+
+
+def ask(url: str, secrets: Mapping[str, str], questions: Iterable[Question]) -> dict[Question, Answer]:
+    """Return the answers of either store."""
+    with ExitStack() as stack:
+        callers = {name: stack.enter_context(closing(Caller(url, name, secret))) for name, secret in secrets.items()}
+        # dynafs takes a second to refuse a request with such a key, so one of them stands for all.
+        unknown = {name for name, caller in callers.items() if not caller.is_known()}
+
+        def answer(question: Question) -> Answer:
+            if question.caller in unknown:
+                return {"permission": DENY}
+            if question.caller:
+                return permission(question, callers[question.caller])
+            return answer_to(question, callers[ROOT_USER])
+
+        return {one: answer(one) for one in questions}
+
+
+class Recording:
+    """A seed's folder. `written` has the volume; MinIO and dynafs get copies, since even reads make MinIO heal it."""
+
+    def __init__(self, plan: Plan, programs: Programs, folder: Path) -> None:
+        """Run the history, unless the folder already has its record."""
+        self.plan = plan
+        self.folder = folder
+        self.volume = folder / "volume"
+        self._programs = programs
+        self._file = folder / "answers.json"
+        kept = msgspec.json.decode(self._file.read_bytes(), type=Record) if self._file.exists() else None
+        self.record = kept if kept and kept.plan == plan.text else self._recorded()
+
+    def restore(self) -> None:
+        """Make `volume` what the history has left. It keeps its path, by which MinIO knows its pools."""
+        shutil.rmtree(self.volume, ignore_errors=True)
+        shutil.copytree(self.folder / "written", self.volume)
+
+    def ask_again(self, questions: set[Question]) -> None:
+        """Add the other answers that MinIO has to some questions: they can depend on which drive is the quickest."""
+        for _ in range(RESTARTS):
+            with self._minio(self.record.pools) as minio:
+                for _ in range(REPEATS):
+                    found = ask(minio.root.url, self.record.secrets, sorted(questions, key=lambda one: one.caller))
+                    for question, answers in self.record.answers:
+                        if question in found and found[question] not in answers:
+                            answers.append(found[question])
+        shutil.rmtree(self.volume)
+        self._save(self.record)
+
+    @contextmanager
+    def _minio(self, pools: list[Pool]) -> Iterator[Source]:
+        self.restore()
+        minio = Source(self._programs, self.folder, pools, self.plan.layout.variables)
+        try:
+            yield minio
+        finally:
+            minio.stop()
+
+    def _recorded(self) -> Record:
+        shutil.rmtree(self.folder, ignore_errors=True)
+        (self.folder / "written").mkdir(parents=True)
+        with self._minio([Pool("d", self.plan.layout.drive_count)]) as writer:
+            self._run_history(writer)
+        self.volume.replace(self.folder / "written")
+        secrets = {STRANGER: "", ROOT_USER: ROOT_PASSWORD, **writer.secrets}
+        with self._minio(writer.pools) as minio:
+            questions = questions_about(minio.root, writer.names) + probes_for(secrets, minio.root)
+            answers = ask(minio.root.url, secrets, questions)
+        record = Record(self.plan.text, writer.pools, secrets, [(one, [answers[one]]) for one in answers])
+        self._save(record)
+        return record
+
+    def _run_history(self, minio: Source) -> None:
+        with (self.folder / "history.txt").open("w") as log:
+            print(self.plan.title, file=log)
+            for step in self.plan.history:
+                print(step, file=log, flush=True)
+                step.run(minio)
+                log.writelines(f"    refused: {one}\n" for one in minio.refusals)
+                minio.refusals.clear()
+
+    def _save(self, record: Record) -> None:
+        draft = self._file.with_suffix(".draft")
+        draft.write_bytes(msgspec.json.encode(record))
+        draft.replace(self._file)

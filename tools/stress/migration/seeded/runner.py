@@ -1,0 +1,96 @@
+"""Runs seeds, keeps their folders for the next run, and counts their outcomes."""
+
+import argparse
+import hashlib
+import shutil
+import subprocess
+import tempfile
+from collections import Counter
+from collections.abc import Sequence
+from pathlib import Path
+
+import msgspec
+
+from tools.bench.programs import conda_program
+from tools.checkout import ROOT, checked_out
+from tools.stress.migration.seeded.plan import Plan, drawn_plan
+from tools.stress.migration.seeded.recording import Recording
+from tools.stress.migration.seeded.source import Programs
+from tools.stress.migration.seeded.trial import Outcome, Trial
+from tools.stress.migration.servers import ServerEnded
+from tools.stress.migration.volumes import oldest_minio
+from tools.stress.progress import print_step
+
+PROBLEMS_SHOWN = 8
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """Add the options of `--random`."""
+    add = parser.add_argument_group("with --random").add_argument
+    add("--seeds", type=int, default=40, metavar="COUNT", help="run the seeds from 0 on (default: 40)")
+    add("--seed", type=int, nargs="+", metavar="N", help="run these seeds instead")
+    add("--against", metavar="REV", help="run the code of this commit, or of the checkout in this folder")
+    add("--keep", type=Path, metavar="FOLDER", help="keep MinIO's volumes and answers here, and resume from there")
+
+
+def run(options: argparse.Namespace) -> int:
+    """Return the number of failed seeds. Their folders stay, also without --keep."""
+    folder = (options.keep or Path(tempfile.mkdtemp(prefix="dynafs-minio-"))).resolve()
+    with tempfile.TemporaryDirectory() as work:
+        code = Path(options.against or ROOT).resolve()
+        if not (code / "dynafs/__main__.py").exists():
+            code = checked_out(options.against, Path(work, "checkout"))
+        outcomes = {}
+        for seed in options.seed or range(options.seeds):
+            plan = drawn_plan(seed)
+            outcomes[seed] = outcome_of(plan, folder / str(seed), code)
+            _show(plan, outcomes[seed])
+            if not (options.keep or outcomes[seed].problems):
+                shutil.rmtree(folder / str(seed))
+    failed = [seed for seed, one in outcomes.items() if one.problems]
+    _sum_up(list(outcomes.values()))
+    if failed:
+        print(f"To repeat the failures: --random --keep {folder} --seed {' '.join(map(str, failed))}")
+    elif not options.keep:
+        folder.rmdir()
+    return len(failed)
+
+
+def outcome_of(plan: Plan, folder: Path, code: Path = ROOT) -> Outcome:
+    """Run a seed, unless its folder says that it has passed with the same code."""
+    passed = folder / f"passed-{_digest_of(code / 'dynafs', Path(__file__).parent)}.json"
+    if passed.exists():
+        return msgspec.json.decode(passed.read_bytes(), type=Outcome)
+    minio = oldest_minio() if plan.release == "oldest" else conda_program("minio", "minio-server")
+    try:
+        outcome = Trial(Recording(plan, Programs(minio, conda_program("mc", "minio-client")), folder), code).run()
+    except (ServerEnded, TimeoutError, subprocess.TimeoutExpired) as error:
+        return Outcome([f"the seed has not run to its end: {str(error)[-1500:]}"])
+    (folder / "problems.txt").write_text("".join(f"{one}\n" for one in outcome.problems))
+    if not outcome.problems:
+        shutil.rmtree(folder / "dynafs")
+        passed.write_bytes(msgspec.json.encode(outcome))
+    return outcome
+
+
+def _digest_of(*packages: Path) -> str:
+    digest = hashlib.sha256()
+    for path in (one for package in packages for one in sorted(package.rglob("*.py"))):
+        digest.update(path.read_bytes())
+    return digest.hexdigest()[:16]
+
+
+def _show(plan: Plan, outcome: Outcome) -> None:
+    lines = [*(f"refused: {one}" for one in outcome.refusals), *outcome.problems[:PROBLEMS_SHOWN]]
+    if len(outcome.problems) > PROBLEMS_SHOWN:
+        lines.append(f"problems.txt has all {len(outcome.problems)} problems")
+    verdict = "FAILED" if outcome.problems else "ok"
+    print_step(f"{verdict}: {plan.title}" + "".join(f"\n    {line}" for line in lines))
+
+
+def _sum_up(outcomes: Sequence[Outcome]) -> None:
+    passed = [one for one in outcomes if not one.problems]
+    refused = [one for one in passed if one.refusals]
+    print(f"{len(passed)} of {len(outcomes)} seeds have passed, {len(refused)} of them after a refusal")
+    for kind, count in Counter(kind for one in refused for kind in one.refusals).most_common():
+        print(f"{count:4} {kind}")
