@@ -13,9 +13,9 @@ from dynafs.core.files import FileName, Version
 from dynafs.errors import DynafsError
 from dynafs.http.access.callers import Caller
 from dynafs.http.access.permit import Permit
+from dynafs.http.connections.progress import Progress
 from dynafs.http.dialect import Dialect
 from dynafs.http.fields import Headers, items_of
-from dynafs.http.progress import Progress
 from dynafs.http.recording.record import Delivery, Subject
 
 if TYPE_CHECKING:

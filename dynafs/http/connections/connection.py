@@ -7,7 +7,7 @@ requests in `dating`.
 import asyncio
 import contextlib
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, cast
 
 from aiohttp import EMPTY_PAYLOAD, StreamReader, web
@@ -26,12 +26,12 @@ from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
 from dynafs.http.connections.dating import RequestDates
 from dynafs.http.connections.intake import Intake
+from dynafs.http.connections.progress import Progress
 from dynafs.http.connections.reading_watch import UNSENT_SIZE_BYTES_MAX, ReadingWatch, limit_unsent, unsent_share_bytes
 from dynafs.http.connections.rejections import Rejections
 from dynafs.http.connections.tcp_state import ACK_DELAY_S_MAX, PROXIED_CLOSE_DELAY_S, tcp_state, wait_for_queued_close
 from dynafs.http.connections.tls.transport import TlsTransport
 from dynafs.http.overload import count_overload
-from dynafs.http.progress import Progress
 from dynafs.local.observe import metrics
 from dynafs.local.peers.waking import CATCH_UP_S, Waking
 from dynafs.local.threads.sockets import reset
@@ -110,7 +110,6 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         self._socket: asyncio.Transport | None = None
         self._payload: StreamReader = EMPTY_PAYLOAD
         self._is_admitted = self._is_busy = self._is_counted = self._is_cut = self._is_half_closed = False
-        #: the parser is being given bytes that the fast path received earlier
         self._is_replaying = False
         #: the node stops, so the next response is the last one
         self.is_ending = False
@@ -248,6 +247,15 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
             self._head_size_bytes = 0
             if data and not self._is_replaying:  # only bytes that arrive now show that the client still sends
                 self.dates.note_sending()
+
+    @contextlib.contextmanager
+    def _replaying(self) -> Iterator[None]:
+        """Treat the data that is parsed in the block as received earlier."""
+        self._is_replaying = True
+        try:
+            yield
+        finally:
+            self._is_replaying = False
 
     def _begin_requests(self, size_bytes: int) -> None:
         """Note that requests were parsed; the body of the last one in the queue may follow."""

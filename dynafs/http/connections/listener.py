@@ -19,11 +19,11 @@ from dynafs.http.connections.client_clocks import ClientClocks
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
+from dynafs.http.connections.progress import Progress
 from dynafs.http.connections.rejections import Rejections
 from dynafs.http.connections.shared_port import SharedPort
 from dynafs.http.connections.tls.handshake import Handshakes
 from dynafs.http.dialect import Dialect
-from dynafs.http.progress import Progress
 from dynafs.http.request import ClientRequest, Frontend
 from dynafs.http.request_log import RequestLog
 from dynafs.local.observe.events import get_logger

@@ -2,7 +2,7 @@
 
 This is the first code to see a request's bytes. The fast path answers small, common requests without aiohttp's parser
 and objects. The general path is aiohttp. A fast-path handler may still decline a request after it has begun; the
-request then falls back to the general path, which continues it (`http.progress`).
+request then falls back to the general path, which continues it (`connections.progress`).
 
 Rule: a request takes the fast path only if every byte before it belongs to a complete request, so that aiohttp's parser
 is idle, and if no other request awaits its response. Data that arrives meanwhile is buffered and parsed afterwards, so
@@ -24,10 +24,10 @@ from dynafs.cluster.admission.tickets import Metered
 from dynafs.errors import BodyIncomplete
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outlet import Data
+from dynafs.http.connections.progress import Progress
 from dynafs.http.exchange import Answer, Exchange
 from dynafs.http.fast_path.header_section import FastHead
 from dynafs.http.fast_path.request import FastRequest
-from dynafs.http.progress import Progress
 from dynafs.http.request import Frontend
 
 #: Each declined request, such as for a large object, wastes a read. So after several in a row, a growing number of
@@ -245,10 +245,9 @@ class DirectConnection(ClientConnection):
         progress.queued_s = self.ticket.queued_s
         self._fallen_back = progress
         self._unparsed.insert(0, body)
-        self._is_replaying = True
-        self._parse(head)
-        self._resume()
-        self._is_replaying = False
+        with self._replaying():
+            self._parse(head)
+            self._resume()
         self._pass_eof()
 
     def _pass_eof(self) -> None:

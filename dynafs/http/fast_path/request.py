@@ -15,11 +15,11 @@ from dynafs.cluster.admission.budget import ByteBudget
 from dynafs.cluster.admission.reservation import Client, Reservation
 from dynafs.core.files.layout import SLICE_SIZE_BYTES
 from dynafs.errors import BodyIncomplete, DynafsError
+from dynafs.http.connections.progress import Progress
 from dynafs.http.fast_path.header_section import FastHead
 from dynafs.http.fast_path.loaded_body import LoadedBody
 from dynafs.http.fast_path.ready import ReadyResponse, rendered
 from dynafs.http.fast_path.writes import FRAMING_SIZE_BYTES_MAX, chunked_body
-from dynafs.http.progress import Progress
 from dynafs.http.recording.record import Delivery, Subject, is_refusal
 from dynafs.http.request import CONTINUE, Frontend, GeneralPathNeeded, Request
 from dynafs.local.observe import metrics

@@ -2,7 +2,7 @@
 
 Rule: a request gets one `Progress` when it begins. A fall-back passes it on to the general path, which parses the
 request again, but neither dates, counts nor invites it again. Whatever has to outlast a fall-back belongs here, unless
-the connection has it: that stays busy, and keeps the dates of a write (`connections.dating`).
+the connection has it: that stays busy, and keeps the dates of a write (`dating`).
 """
 
 import msgspec
