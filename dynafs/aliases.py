@@ -17,6 +17,9 @@ MOVED = {
 #: {former name of a package or module: its present name}
 ALIASES = {f"dynafs.{name}": f"dynafs.{group}.{name}" for group, names in MOVED.items() for name in names} | {
     "dynafs.admin.notices.herald": "dynafs.admin.notices.notifier",
+    "dynafs.cli.minio.conditions": "dynafs.core.access.minio.conditions",
+    "dynafs.cli.minio.statements": "dynafs.core.access.minio.statements",
+    "dynafs.cli.minio.translation": "dynafs.core.access.minio.translation",
     "dynafs.cli.nodes.cures": "dynafs.cli.nodes.advice",
     "dynafs.http.fast_path.whole_files": "dynafs.http.download",
     "dynafs.http.native.fast_path": "dynafs.http.native.router",
