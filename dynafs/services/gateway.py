@@ -8,6 +8,7 @@ from dynafs.objects.contents.own_writes import OwnWriteReader
 from dynafs.objects.gateway import Authorizer, FileGateway, MultipartGateway
 from dynafs.objects.gateway.deletion import DeletionGateway
 from dynafs.objects.gateway.history import HistoryGateway
+from dynafs.objects.gateway.import_check import ImportCheck
 from dynafs.objects.gateway.imports import ImportGateway
 from dynafs.objects.gateway.planner import Planner
 from dynafs.services.dependencies import Dependencies
@@ -32,6 +33,7 @@ class GatewayServices(RequestServices):
         self.multipart = MultipartGateway(planner, self.uploads, self.open_uploads, self.clock)
         self.aliases = Aliases(self.records, self.committer, self.upgrade, self.buckets.own_quorum)
         self.imports = ImportGateway(self.buckets, planner, self.uploader, self.committer, self.aliases, self.upgrade)
+        self.import_check = ImportCheck(self.buckets, self.records, self.aliases, self.gateway)
         self.authorizer = Authorizer(self.bucket_access, self.bucket_policies, self.gateway, self.clock)
         self.authorize = self.authorizer.authorize
         self._catalog = Catalog(

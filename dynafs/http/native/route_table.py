@@ -45,6 +45,7 @@ from dynafs.api.operating.encryption import (
     SavedKey,
 )
 from dynafs.api.operating.healing import Healing, HealingChoice, OutNode
+from dynafs.api.operating.imports import ImportComparison, ImportedRange
 from dynafs.api.operating.inspection import Logs, SettingsInForce
 from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
 from dynafs.api.operating.join_tokens import IssuedJoinToken, NewJoinToken
@@ -290,6 +291,10 @@ INSPECTION = Resource(InspectionRoutes, (
     Route("GET", "/v1/explain/{bucket}/{path}", Action.INSPECT, InspectionRoutes.explain,
           "Explain which node holds what of an object, and what repair does next", Explanation, 200, file_name,
           queries.ExplainQuery),
+    Route("POST", "/v1/imports/compare/{bucket}/{path}", Action.OPERATE, InspectionRoutes.compare,
+          "Compare a version with a digest of the one that was imported", ImportComparison, 200, file_name,
+          takes=JsonBody(ImportedRange, '{"version_id": "null", "modified_unix_ms": 1, "index": 0, "digest": ""}'),
+          is_inquiry=True),
     Route("GET", "/v1/ring/locate/{bucket}/{path}", Action.INSPECT, InspectionRoutes.locate,
           "List the nodes where an object belongs", Places, 200, file_name),
 ))  # fmt: skip

@@ -5,6 +5,7 @@ from aiohttp import web
 from dynafs.admin.replicas.whereabouts import ChunkWhereabouts
 from dynafs.admin.ring_changes.code_plan import hardware_of
 from dynafs.api.files import ChunkCopies, FileMetadata, Fragment
+from dynafs.api.operating.imports import ImportedRange
 from dynafs.api.operating.placement import Place, Places
 from dynafs.core.access import Action
 from dynafs.core.files import FileName
@@ -95,6 +96,10 @@ class InspectionRoutes:
             reports = await self._services.surveyor.ask_briefly()
             found.hardware = hardware_of(self._services.cluster.view.reading_ring, reports)
         return json_response(found)
+
+    async def compare(self, call: Call[FileName, NoQuery, ImportedRange]) -> web.StreamResponse:
+        """Say whether a range of an imported version has a digest. No bucket policy applies, since nothing is shown."""
+        return json_response(await self._services.import_check.compare(call.target, call.body))
 
     async def locate(self, call: Call[FileName, NoQuery, None]) -> web.StreamResponse:
         """List the nodes of a file's preference list, whether or not the file exists."""
