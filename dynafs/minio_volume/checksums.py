@@ -24,4 +24,5 @@ def checksum_in(data: bytes) -> Checksum | None:
         parts = [bytes(cursor.take(size_bytes)) for _ in range(count if flags & _HAS_PARTS else 0)]
     except Unreadable:
         return None
-    return Checksum(algorithm, digest, bool(count) and not flags & _IS_FULL_OBJECT, parts)
+    is_full_object = flags & _IS_FULL_OBJECT or algorithm == "crc64nvme"
+    return Checksum(algorithm, digest, 0 if is_full_object else count, parts)

@@ -1,7 +1,8 @@
 """Finds the place of each drive among the erasure sets, from its format.json."""
 
 import fcntl
-from collections.abc import Sequence
+import re
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -10,7 +11,9 @@ import msgspec
 from dynafs.minio_volume.model import SYSTEM, Unreadable, reason_of
 
 FORMAT_FILE = f"{SYSTEM}/format.json"
+HEALING_FILE = f"{SYSTEM}/buckets/.healing.bin"
 FS = "fs"
+_RANGE = re.compile(r"\{([0-9]{1,6})\.\.\.([0-9]{1,6})\}")
 #: The drives of one erasure set by their places, None for those that are missing.
 ErasureSet = Sequence[Path | None]
 
@@ -26,18 +29,28 @@ class _Format(msgspec.Struct):
     xl: _Xl | None = None
 
 
+class _Healing(msgspec.Struct):
+    is_finished: bool = msgspec.field(name="Finished", default=False)
+
+
 class Layout(NamedTuple):
     """The drives of a volume.
 
     name: "fs", "xl-single" or "xl".
-    sets: those of all pools.
+    pools: the erasure sets of each pool.
     unusable: for each given drive that is in no set, the reason.
+    healing: the drives that MinIO has yet to fill. What they lack proves nothing.
     """
 
     name: str
-    sets: list[ErasureSet]
-    pool_count: int
+    pools: list[list[ErasureSet]]
     unusable: dict[Path, str]
+    healing: frozenset[Path] = frozenset()
+
+    @property
+    def sets(self) -> list[ErasureSet]:
+        """The erasure sets of all pools."""
+        return [one for pool in self.pools for one in pool]
 
 
 def layout_of(drives: Sequence[Path]) -> Layout:
@@ -57,17 +70,37 @@ def layout_of(drives: Sequence[Path]) -> Layout:
             raise Unreadable(f"{first} and {other} belong to different MinIO servers")
     if formats[first].format == FS:
         _check_unlocked(first / FORMAT_FILE)
-        return Layout(FS, [[first]], 1, unusable)
+        return Layout(FS, [[[first]]], unusable)
     places = {drive: one.xl for drive, one in formats.items() if one.xl}
     by_id: dict[str, Path] = {}
     for drive, xl in places.items():
         if by_id.setdefault(xl.this, drive) != drive:
             raise Unreadable(f"{by_id[xl.this]} and {drive} are the same drive, or copies of it")
-    pools = sorted({xl.sets for xl in places.values()})
-    sets: list[ErasureSet] = [[by_id.get(one) for one in ids] for pool in pools for ids in pool]
-    if sum(drive is not None for one in sets for drive in one) != len(places):
+    named = sorted({xl.sets for xl in places.values()})
+    pools: list[list[ErasureSet]] = [[[by_id.get(one) for one in ids] for ids in pool] for pool in named]
+    layout = Layout(formats[first].format, pools, unusable, frozenset(filter(_is_healing, places)))
+    if sum(drive is not None for one in layout.sets for drive in one) != len(places):
         raise Unreadable(f"the drives disagree about their erasure sets; one has a damaged {FORMAT_FILE}")
-    return Layout(formats[first].format, sets, len(pools), unusable)
+    return layout
+
+
+def expanded(word: str) -> Iterator[str]:
+    """Yield the drives that a word of MinIO's command line stands for, such as /disk{1...4} or /disk{01...16}."""
+    if (span := _RANGE.search(word)) is None or int(span[1]) > int(span[2]):
+        yield word
+        return
+    for number in range(int(span[1]), int(span[2]) + 1):
+        yield from expanded(f"{word[: span.start()]}{number:0{len(span[1])}}{word[span.end() :]}")
+
+
+def _is_healing(drive: Path) -> bool:
+    """Recent releases keep the file when they have finished."""
+    try:
+        return not msgspec.msgpack.decode((drive / HEALING_FILE).read_bytes(), type=_Healing).is_finished
+    except FileNotFoundError:
+        return False
+    except (OSError, msgspec.DecodeError, UnicodeError, RecursionError):
+        return True
 
 
 def _format_in(drive: Path) -> _Format:

@@ -29,7 +29,14 @@ class Care(Enum):
 
 
 class StoredBytes(Protocol):
-    """The bytes of a version as MinIO has stored them, which may be compressed."""
+    """The bytes of a version as MinIO has stored them, which may be compressed.
+
+    part_sizes: the stored size of each part.
+    has_hashes: whether anything but the ETag can verify them.
+    """
+
+    part_sizes: Sequence[int]
+    has_hashes: bool
 
     def read(self, care: Care) -> Iterator[bytes]:
         """Yield the bytes in pieces. Raises Unreadable."""
@@ -37,7 +44,7 @@ class StoredBytes(Protocol):
 
     @property
     def is_confirmed(self) -> bool:
-        """Whether the last read has verified all bytes by itself."""
+        """Whether the last read has passed every check that there is besides the ETag."""
         ...
 
 
@@ -45,13 +52,13 @@ class Checksum(NamedTuple):
     """The checksum that a client sent with an object.
 
     algorithm: in lower case, as in S3's header.
-    is_composite: whether it is the checksum of the checksums of the parts.
+    part_count: if it is the checksum of the checksums of parts, their number; otherwise 0. A copy keeps its source's.
     parts: those checksums, if they are kept.
     """
 
     algorithm: str
     digest: bytes
-    is_composite: bool = False
+    part_count: int = 0
     parts: Sequence[bytes] = ()
 
 
@@ -66,6 +73,7 @@ class StoredVersion(NamedTuple):
     has_digest: whether its contents can be verified.
     is_etag_random: whether its ETag may be no MD5, as under MinIO's --no-compat. The hashes of its shards then verify
         it, although they do not show that a shard belongs to this version.
+    notes: what is unusual about it.
     """
 
     id: str
@@ -78,6 +86,7 @@ class StoredVersion(NamedTuple):
     obstacle: str = ""
     has_digest: bool = True
     is_etag_random: bool = False
+    notes: tuple[str, ...] = ()
 
     @property
     def is_marker(self) -> bool:
@@ -95,19 +104,56 @@ class StoredVersion(NamedTuple):
         return self.headers.get("etag", "")
 
 
+class Omission(Enum):
+    """The evidence on which a version that some drive has is no part of the volume."""
+
+    STALE = "enough sound drives lack it, so it was deleted or never acknowledged"
+    REPLACED = "a later version with its id has replaced it"
+    DELETED = "it is deleted, and MinIO has yet to tell a replica or a tier"
+
+
+class LeftOut(NamedTuple):
+    """A version that some drive has, but that MinIO does not serve."""
+
+    id: str
+    modified_ns: int
+    why: Omission
+
+
 class Entry(NamedTuple):
-    """An object, or something in a bucket's folder that is none.
+    """An object. Each version that any drive has of it is in `versions` or in `left_out`.
 
     path: BUCKET/KEY.
     versions: oldest first.
-    obstacle: why the object's versions are unknown.
-    is_stray: whether it is a file that MinIO does not serve.
+    files: the paths of its files relative to the drives, each as often as there are drives that have it.
+    unread: {the full path of an xl.meta that cannot be read: the reason}. Without an obstacle, other drives make up
+        for those.
+    obstacle: why it may have versions that no readable drive shows.
     """
 
     path: str
     versions: Sequence[StoredVersion] = ()
+    left_out: Sequence[LeftOut] = ()
+    files: Sequence[str] = ()
+    unread: Mapping[str, str] = {}
     obstacle: str = ""
-    is_stray: bool = False
+
+    @property
+    def stamps(self) -> list[tuple[str, int]]:
+        """The id and the time of every version that a readable drive has."""
+        return [one[:2] for one in self.versions] + [one[:2] for one in self.left_out]
+
+
+class Stray(NamedTuple):
+    """A file in a bucket's folder that belongs to no object.
+
+    path: relative to the drives.
+    is_leftover: whether it remains from a write of MinIO. Otherwise somebody else has put it there.
+    """
+
+    path: str
+    is_leftover: bool = False
+    drive_count: int = 1
 
 
 def obstacle_in(internal: Mapping[str, bytes]) -> str:

@@ -6,6 +6,8 @@ from dynafs.minio_volume.model import Unreadable
 from dynafs.minio_volume.packed import Cursor
 
 BLOCK_SIZE_BYTES_MAX = 4 << 20
+#: With one of these, a stream begins.
+MAGICS = (b"\xff\6\0\0S2sTwO", b"\xff\6\0\0sNaPpY")
 _HEADER_SIZE_BYTES = 4
 _CHECKSUM_SIZE_BYTES = 4
 _COMPRESSED, _PLAIN = range(2)

@@ -6,22 +6,37 @@ hash and that drive's shard.
 
 import io
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
-from typing import BinaryIO
+from typing import BinaryIO, NamedTuple
 
 from dynafs.minio_volume import highway_hash
 from dynafs.minio_volume.model import Care, Unreadable, reason_of
 from dynafs.minio_volume.reed_solomon import shard_from
-from dynafs.minio_volume.xl_meta import Meta, Object
+from dynafs.minio_volume.xl_meta import Object
+
+
+class Holding(NamedTuple):
+    """What one drive has of a version. Drives can differ in the folder of its parts, and in whether it is inline.
+
+    folder: the full path of the object's folder.
+    inline: the inline shards in its xl.meta.
+    """
+
+    folder: str
+    version: Object
+    inline: Mapping[str, bytes]
 
 
 class Shards:
     """The `StoredBytes` of a version in the layout `xl`."""
 
-    def __init__(self, version: Object, drives: Mapping[int, tuple[str, Meta]]) -> None:
-        """Take the object's folder and xl.meta on each drive that has the version, by the drive's place."""
+    has_hashes = True
+
+    def __init__(self, version: Object, drives: Mapping[int, Holding]) -> None:
+        """Take what each drive has of the version, by the drive's place."""
+        self.part_sizes: Sequence[int] = version.stored_sizes or []
         self._version = version
         # A drive's own `EcIndex` is wrong after the object was copied onto itself.
         self._drives = dict(sorted((version.order[place] - 1, drive) for place, drive in drives.items()))
@@ -40,9 +55,8 @@ class Shards:
                     yield self._block(files, start // version.block_size_bytes, length, care)
 
     def _open(self, part: int) -> Iterator[tuple[int, BinaryIO]]:
-        version = self._version
-        for shard, (folder, meta) in self._drives.items():
-            inline = meta.inline.get(version.version_id) or meta.inline.get(version.folder_name)
+        for shard, (folder, version, shards) in self._drives.items():
+            inline = shards.get(version.version_id) or shards.get(version.folder_name)
             path = Path(folder, version.folder_name, f"part.{part}")
             if inline and ("inline-data" in version.internal or not os.path.lexists(path)):
                 yield shard, io.BytesIO(inline)
@@ -75,10 +89,10 @@ class Shards:
             file.seek(index * (highway_hash.SIZE_BYTES + -(-self._version.block_size_bytes // count)))
             found = file.read(highway_hash.SIZE_BYTES), file.read(size_bytes)
         except OSError as error:
-            self._problem = f"{self._drives[number][0]}: {error.strerror}"
+            self._problem = f"{self._drives[number].folder}: {error.strerror}"
             return None
         if len(found[1]) < size_bytes:
-            self._problem = f"a file in {self._drives[number][0]} is too short"
+            self._problem = f"a file in {self._drives[number].folder} is too short"
             return None
         return found
 
@@ -89,7 +103,7 @@ class Shards:
             if highway_hash.highway_hash(shard) == hashes[number]:
                 intact[number] = shard
             else:
-                self._problem = f"a file in {self._drives[number][0]} is damaged"
+                self._problem = f"a file in {self._drives[number].folder} is damaged"
         # A shard on the wrong drive has a right hash.
         if self._version.parity_count and not self._parity_agrees(intact):
             self.is_confirmed = False

@@ -9,6 +9,7 @@ has that map directly behind the eight bytes.
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
+from functools import cached_property
 from typing import Annotated, NamedTuple
 from uuid import UUID
 
@@ -23,6 +24,7 @@ else:
     from backports import zstd
 
 BLOCK_SIZE_BYTES_MAX = 64 << 20
+_DEFAULT_TYPE = "application/octet-stream"
 _FIRST_CONTAINER = b"XL2 1   "
 _CONTAINERS = {b"XL2 \1\0%c\0" % minor: minor for minor in (1, 2, 3)}
 _HEADER_FORMAT_MAX = _BODY_FORMAT_MAX = 3
@@ -50,8 +52,14 @@ class Marker(msgspec.Struct):
         """MinIO's own metadata, by lower-case names without their prefix."""
         return {name.lower().removeprefix(INTERNAL): value or b"" for name, value in (self.system or {}).items()}
 
+    @property
+    def is_deleted(self) -> bool:
+        """Whether MinIO keeps it only until it has deleted it in a replica or a tier, too."""
+        internal = self.internal
+        return "free-version" in internal or bool(internal.get("purgestatus"))
 
-class Object(Marker, kw_only=True):
+
+class Object(Marker, kw_only=True, dict=True):
     """A version with contents.
 
     order: for each drive of the set, the number of its shard, from 1.
@@ -74,10 +82,20 @@ class Object(Marker, kw_only=True):
         """The name of the folder with its parts."""
         return str(UUID(bytes=self.folder))
 
-    @property
+    @cached_property
+    def fields(self) -> dict[str, str]:
+        """The stored headers, by their names as they are spelled. Raises Unreadable."""
+        return {name: _text(bytes(Cursor(memoryview(raw)).value())) for name, raw in (self.user or {}).items()}
+
+    @cached_property
     def headers(self) -> dict[str, str]:
-        """The stored headers, by lower-case names. Raises Unreadable."""
-        return {name.lower(): _text(bytes(Cursor(memoryview(raw)).value())) for name, raw in (self.user or {}).items()}
+        """The same by lower-case names.
+
+        A batch job can store a name in two spellings, of which MinIO serves either. MinIO itself writes the lower-case
+        one, which is thus the later one, unless it is only the default type.
+        """
+        ranked = sorted(self.fields.items(), key=lambda field: (field[1] != _DEFAULT_TYPE, field[0]))
+        return {name.lower(): value for name, value in ranked}
 
 
 class _Version(msgspec.Struct):
@@ -93,7 +111,7 @@ class _Versions(msgspec.Struct):
 class Meta(NamedTuple):
     """The contents of one xl.meta.
 
-    versions: those that are not deleted, in any order.
+    versions: of those with equal times, the earlier arrival comes first.
     inline: the shards of small versions, by the version's id or its folder.
     """
 
@@ -122,7 +140,7 @@ def parse(data: bytes) -> Meta:
     # The checksum does not cover the shards. Those of other drives can stand in for them.
     with suppress(msgspec.DecodeError, UnicodeError, RecursionError):
         inline = _inline_decoder.decode(cursor.rest[1:]) if cursor.rest else {}
-    return Meta([one for one in versions if not _is_deleted(one)], inline)
+    return Meta(versions, inline)
 
 
 def _versions_in(cursor: Cursor) -> list[_Version]:
@@ -144,7 +162,7 @@ def _versions_in(cursor: Cursor) -> list[_Version]:
     for _ in range(inside.integer()):
         inside.value()  # a summary of the next value
         versions.append(_version_decoder.decode(inside.value()))
-    return versions
+    return versions[::-1]
 
 
 def _checksum(block: memoryview) -> int:
@@ -166,13 +184,8 @@ def _checked(version: _Version) -> Marker:
         shard_count = found.data_count + found.parity_count
         if len(found.order) != shard_count or sorted(found.order) != [*range(1, shard_count + 1)]:
             raise Unreadable("a version has no order of its shards")
-        found.headers  # noqa: B018  raises for a value that is no text
+        found.fields  # noqa: B018  raises for a value that is no text
     return found
-
-
-def _is_deleted(version: Marker) -> bool:
-    internal = version.internal
-    return "free-version" in internal or bool(internal.get("purgestatus"))
 
 
 def _text(value: bytes) -> str:

@@ -1,167 +1,122 @@
-"""Walks the folders of all drives side by side, and yields the objects on which they agree.
+"""Walks the folders of all drives side by side, and accounts for every version and every file in them.
 
-An object is a folder with a file xl.meta. Its folder can hold further objects, and those of its parts.
+An object's folder can hold further objects, and the folders of its parts, which are named by UUIDs.
 """
 
-import os
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import pairwise
 from pathlib import Path
-from typing import NamedTuple
 
-from dynafs.minio_volume import xl_meta
-from dynafs.minio_volume.agreement import Agreed, agreed_versions, majority_of
-from dynafs.minio_volume.checksums import checksum_in
+from dynafs.minio_volume.agreement import Witnesses, Write, judged_writes, majority_of, order_of
 from dynafs.minio_volume.drives import ErasureSet
-from dynafs.minio_volume.model import Entry, StoredVersion, Unreadable, obstacle_in, reason_of
-from dynafs.minio_volume.shards import Shards
-from dynafs.minio_volume.xl_meta import XL_JSON, Meta, Object, Unsupported
+from dynafs.minio_volume.model import Entry, LeftOut, Omission, StoredVersion, Stray
+from dynafs.minio_volume.xl_folder import JSON_FILE, META_FILE, Drive, Folder
+from dynafs.minio_volume.xl_meta import XL_JSON
+from dynafs.minio_volume.xl_versions import stored_version
 
-META_FILE = "xl.meta"
-#: Stands for the slash at the end of a key.
-_FOLDER_MARK = "__XLDIR__"
-_PART_FILE = re.compile(r"part\.[0-9]+")
-
-
-class _Drive(NamedTuple):
-    set_number: int
-    place: int
-    root: str
-
-
-class _Folder:
-    """What the drives have in one folder.
-
-    metas, problems: by drive, its xl.meta or why that cannot be read.
-    subfolders: for each name, the drives that have it.
-    """
-
-    def __init__(self, path: str, drives: Iterable[_Drive], inherited: Mapping[_Drive, str]) -> None:
-        """Read a folder on the drives that have it. inherited: the drives on which a folder above is unreadable."""
-        self.path = path
-        self.metas: dict[_Drive, Meta] = {}
-        self.unlisted = dict(inherited)
-        self.problems: dict[_Drive, str] = {}
-        self.subfolders: dict[str, list[_Drive]] = {}
-        self.files: set[str] = set()
-        self.unsupported = ""
-        for drive in drives:
-            try:
-                self._read(drive)
-            except (FileNotFoundError, NotADirectoryError):
-                continue
-            except OSError as error:
-                self.unlisted[drive] = reason_of(error)
-        self.problems |= self.unlisted
-
-    def _read(self, drive: _Drive) -> None:
-        files = set()
-        with os.scandir(f"{drive.root}/{self.path}") as entries:
-            for entry in entries:
-                if entry.is_dir():
-                    self.subfolders.setdefault(entry.name, []).append(drive)
-                else:
-                    files.add(entry.name)
-        self.files |= files
-        if META_FILE in files:
-            self._read_meta(drive, f"{drive.root}/{self.path}/{META_FILE}")
-
-    def _read_meta(self, drive: _Drive, path: str) -> None:
-        try:
-            self.metas[drive] = xl_meta.parse(Path(path).read_bytes())
-        except Unsupported as error:
-            self.problems[drive] = self.unsupported = str(error)
-        except Unreadable as error:
-            self.problems[drive] = f"{path} is damaged: {error}"
-        except OSError as error:
-            self.problems[drive] = reason_of(error)
+#: MinIO keeps the former xl.meta under this name until a write is complete.
+_BACKUP_FILE = "xl.meta.bkp"
+_PART_FILE = re.compile(r"part\.[0-9]+(\.meta)?")
+_UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+_IN_PART_FOLDER = re.compile(rf"[^/]+/.+/{_UUID.pattern}/({_PART_FILE.pattern}|{re.escape(_BACKUP_FILE)})", re.DOTALL)
+_UNORDERED = "it has the time of the version before it, and the drives do not say which is newer; check the order"
+_UNCOVERED = "a pending delete of a later version has hidden it in MinIO; it is now the current one"
 
 
 class XlTree:
     """The objects in the layouts `xl` and `xl-single`."""
 
-    def __init__(self, sets: Sequence[ErasureSet]) -> None:
-        self._sets = sets
+    def __init__(self, sets: Sequence[ErasureSet], healing: Collection[Path] = ()) -> None:
+        self._sets = [
+            Witnesses(len(one), {place for place, root in enumerate(one) if root is None or root in healing})
+            for one in sets
+        ]
         self._drives = [
-            _Drive(number, place, str(root))
+            Drive(number, place, str(root))
             for number, one in enumerate(sets)
             for place, root in enumerate(one)
             if root is not None
         ]
 
-    def walk(self, top: str) -> Iterator[Entry]:
+    def walk(self, top: str) -> Iterator[Entry | Stray]:
         """Yield the object at a path and all below it, always in the same order."""
-        pending: list[tuple[str, list[_Drive], Mapping[_Drive, str]]] = [(top, self._drives, {})]
+        pending = [iter([Folder(top, self._drives, {})])]
         while pending:
-            folder = _Folder(*pending.pop())
-            yield from self._entries(folder)
-            versions = [one for meta in folder.metas.values() for one in meta.versions]
-            of_parts = {one.folder_name for one in versions if isinstance(one, Object)} if folder.subfolders else set()
-            names = sorted(folder.subfolders.keys() - of_parts, reverse=True)
-            pending += [(f"{folder.path}/{name}", folder.subfolders[name], folder.unlisted) for name in names]
+            if (folder := next(pending[-1], None)) is None:
+                pending.pop()
+                continue
+            of_parts = {name: folder.child(name) for name in _part_folders(folder)}
+            problems = _problems_of(folder)
+            if folder.metas or problems:
+                yield self._entry(folder, problems, _take_files(folder, of_parts))
+            yield from _strays_in(folder)
+            pending.append(_children(folder, of_parts))
 
-    def _entries(self, folder: _Folder) -> Iterator[Entry]:
-        path = folder.path.removesuffix(_FOLDER_MARK) + "/" * folder.path.endswith(_FOLDER_MARK)
-        if obstacle := self._obstacle(folder):
-            yield Entry(path, obstacle=obstacle)
-        elif versions := self._versions(folder):
-            yield Entry(path, versions)
-        if folder.files.isdisjoint((META_FILE, "xl.json")):
-            # Parts without an xl.meta are left over from failed writes.
-            strays = sorted(name for name in folder.files if not _PART_FILE.fullmatch(name))
-            yield from (Entry(f"{folder.path}/{name}", is_stray=True) for name in strays)
+    def _entry(self, folder: Folder, problems: Mapping[Drive, str], files: list[str]) -> Entry:
+        sets = list(self._sets)
+        obstacle = ""
+        for drive, problem in problems.items():
+            size, unsound = sets[drive.set_number]
+            sets[drive.set_number] = witnesses = Witnesses(size, {*unsound, drive.place})
+            # A write may be on none of the readable drives.
+            if len(witnesses.unsound) >= majority_of(size):
+                obstacle = problem
+        writes = judged_writes({drive: meta.versions for drive, meta in folder.metas.items()}, sets)
+        versions = self._versions(folder, writes)
+        if obstacle:
+            versions = [one._replace(obstacle=obstacle) for one in versions]
+        unread = {f"{drive.root}/{folder.path}/{META_FILE}": problem for drive, problem in problems.items()}
+        return Entry(folder.object_path, versions, _left_out(writes, versions), files, unread, obstacle)
 
-    def _obstacle(self, folder: _Folder) -> str:
-        """Return why the versions of an object are unknown: a write may be on none of the readable drives."""
-        if "xl.json" in folder.files and META_FILE not in folder.files:
-            return XL_JSON
-        for drive, problem in folder.problems.items():
-            if self._absent_count(folder, drive.set_number) >= majority_of(len(self._sets[drive.set_number])):
-                return folder.unsupported or problem
-        return ""
-
-    def _absent_count(self, folder: _Folder, set_number: int) -> int:
-        return self._sets[set_number].count(None) + sum(drive.set_number == set_number for drive in folder.problems)
-
-    def _versions(self, folder: _Folder) -> list[StoredVersion]:
-        found: list[tuple[tuple[int, bool, int], StoredVersion]] = []
-        for number in sorted({drive.set_number for drive in folder.metas}):
-            drives = {drive.place: drive for drive in folder.metas if drive.set_number == number}
-            metas = {place: folder.metas[drive] for place, drive in drives.items()}
-            set_size = len(self._sets[number])
-            for agreed in agreed_versions(metas, self._absent_count(folder, number), set_size):
-                places = {place: (f"{drives[place].root}/{folder.path}", metas[place]) for place in agreed.places}
-                rank = (agreed.version.modified_ns, agreed.is_certain, len(places))
-                found.append((rank, _stored_version(agreed, places, set_size)))
-        # Of two versions with one id, as in two pools, the newer one has replaced the other.
-        newest = {version.id: version for _, version in sorted(found, key=lambda pair: pair[0])}
-        return sorted(newest.values(), key=lambda version: (version.modified_ns, version.id))
+    def _versions(self, folder: Folder, writes: Sequence[Write]) -> list[StoredVersion]:
+        chosen = [one for one in writes if one.omission is None]
+        versions = [stored_version(one, folder, self._sets[one.set_number].size) for one in chosen]
+        for index, (older, newer) in enumerate(pairwise(chosen), 1):
+            if order_of(older, newer) >= 0:
+                versions[index] = _noted(versions[index], _UNORDERED)
+        if chosen and any(one.omission is Omission.DELETED and order_of(one, chosen[-1]) > 0 for one in writes):
+            versions[-1] = _noted(versions[-1], _UNCOVERED)
+        return versions
 
 
-def _stored_version(agreed: Agreed, drives: Mapping[int, tuple[str, Meta]], set_size: int) -> StoredVersion:
-    version = agreed.version
-    doubt = "" if agreed.is_certain else f"it may be lost: only {len(drives)} of its {set_size} drives have it"
-    if not isinstance(version, Object):
-        return StoredVersion(version.version_id, version.modified_ns, obstacle=doubt)
-    if len(version.order) != set_size:
-        doubt = f"it was written to {len(version.order)} drives, but its erasure set has {set_size}"
-        drives = {}
-    internal = version.internal
-    is_compressed = bool(internal.get("compression"))
-    return StoredVersion(
-        version.version_id,
-        version.modified_ns,
-        version.headers,
-        _plain_sizes(version, internal) if is_compressed else version.stored_sizes or [],
-        Shards(version, drives),
-        is_compressed,
-        checksum_in(internal["crc"]) if "crc" in internal else None,
-        obstacle_in(internal) or doubt,
-    )
+def _noted(version: StoredVersion, note: str) -> StoredVersion:
+    return version._replace(notes=(*version.notes, note))
 
 
-def _plain_sizes(version: Object, internal: Mapping[str, bytes]) -> list[int]:
-    sizes = version.plain_sizes or []
-    if len(sizes) <= 1 and (total := internal.get("actual-size", b"")).isdigit():
-        return [int(total[:20])]
-    return [max(size, 0) for size in sizes]
+def _left_out(writes: Sequence[Write], versions: Sequence[StoredVersion]) -> list[LeftOut]:
+    """Writes with the same id and time are copies of one version, as in two pools."""
+    omissions = {(one.version.version_id, one.version.modified_ns): one.omission for one in writes if one.omission}
+    for version in versions if omissions else ():
+        omissions.pop((version.id, version.modified_ns), None)
+    return [LeftOut(*key, why) for key, why in omissions.items()]
+
+
+def _problems_of(folder: Folder) -> dict[Drive, str]:
+    return {drive: XL_JSON for drive in folder.files.get(JSON_FILE, ()) if drive not in folder.metas} | folder.problems
+
+
+def _part_folders(folder: Folder) -> set[str]:
+    """An xl.meta that cannot be read may name any folder."""
+    return set(filter(_UUID.fullmatch, folder.subfolders)) if folder.problems else folder.part_folders
+
+
+def _take_files(folder: Folder, of_parts: Mapping[str, Folder]) -> list[str]:
+    """Remove the files of a folder's object from the listings, and return their paths."""
+    owned = [(folder, name) for name in (META_FILE, JSON_FILE) if name in folder.files]
+    with_parts = [*of_parts.values(), folder] if JSON_FILE in folder.files else of_parts.values()
+    owned += [(one, name) for one in with_parts for name in one.files if _PART_FILE.fullmatch(name)]
+    return [f"{one.path}/{name}" for one, name in owned for _ in one.files.pop(name)]
+
+
+def _strays_in(folder: Folder) -> Iterator[Stray]:
+    """Yield the files that no object has taken. A failed write leaves parts only in a folder that is no object."""
+    for name, drives in sorted(folder.files.items()):
+        path = f"{folder.path}/{name}"
+        is_leftover = name == _BACKUP_FILE if folder.metas else bool(_IN_PART_FOLDER.fullmatch(path))
+        yield Stray(path, is_leftover, len(drives))
+
+
+def _children(folder: Folder, listed: Mapping[str, Folder]) -> Iterator[Folder]:
+    for name in sorted(folder.subfolders):
+        yield listed.get(name) or folder.child(name)

@@ -9,7 +9,6 @@ from dynafs.minio_volume import Unreadable, Volume
 from dynafs.minio_volume.contents import read_whole
 from dynafs.minio_volume.reed_solomon import shard_from
 from dynafs.minio_volume.s2 import decompressed
-from tests.support.minio_volumes import flip
 from tools.stress.migration.old_formats import FsVolume
 
 pytestmark = pytest.mark.everyday
@@ -48,8 +47,6 @@ def test_fs_names_a_changed_file(tmp_path, parts):
         file.write_bytes(changed)
         with pytest.raises(Unreadable, match="its contents"):
             read_whole(versions_in(tmp_path)["docs/a"])
-    flip(tmp_path / ".minio.sys/buckets/docs/a/fs.json", 0)
-    assert "fs.json is damaged" in versions_in(tmp_path)["docs/a"]
 
 
 def test_fs_is_refused_while_its_server_runs(tmp_path):

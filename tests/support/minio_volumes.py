@@ -1,5 +1,6 @@
 """Volumes that the real MinIO has filled. Each is written once for a process, and copied for each test."""
 
+import os
 import shutil
 from pathlib import Path
 
@@ -28,6 +29,13 @@ def copied_volume(factory: pytest.TempPathFactory, case: str, target: Path):
     folder, answers = written_volume(factory, case)
     shutil.copytree(folder, target / "volume")
     return sorted((target / "volume").iterdir()), answers
+
+
+def stopped_long_ago(drives):
+    """Spare the removal its wait for an idle MinIO."""
+    for staging in (drive / ".minio.sys/tmp" for drive in drives):
+        for path in (staging, *staging.iterdir()):
+            os.utime(path, (0, 0))
 
 
 def flip(path: Path, place: int, bit: int = 1) -> None:

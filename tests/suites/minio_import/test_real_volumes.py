@@ -4,7 +4,7 @@ import shutil
 import subprocess
 import time
 from base64 import b64encode
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 
 import pytest
 from botocore.exceptions import ClientError
@@ -12,7 +12,7 @@ from botocore.exceptions import ClientError
 from dynafs.cli.minio.importing.report import SKIP_VARIABLE
 from dynafs.cli.minio.importing.state import ImportState, begin_state
 from dynafs.cli.minio.importing.versions import RANDOM_VARIABLE
-from tests.support.minio_volumes import copied_volume, flip, minio_program
+from tests.support.minio_volumes import copied_volume, flip, minio_program, stopped_long_ago
 from tools.stress.migration.answers import answers_of, differences
 from tools.stress.migration.servers import DYNAFS, ServerEnded, dynafs_on, files_of_minio, minio_on
 
@@ -132,30 +132,11 @@ def test_drive_without_a_place_is_neither_imported_nor_removed(tmp_path_factory,
     (other / ".minio.sys/format.json").write_text("{")
     assert "no erasure set lacks a drive" in refusal(tmp_path, *drives, other)
     shutil.rmtree(other / ".minio.sys")
+    stopped_long_ago(drives)
     with dynafs_on(tmp_path, *map(str, (*drives, other))):
         words = [*DYNAFS, "minio", "remove", "--data", drives[0], "--yes"]
         done = subprocess.run(words, capture_output=True, text=True, check=False)
-    assert (done.returncode, "has not read" in done.stderr, (other / "plain").exists()) == (1, True, True)
-
-
-def test_removal_allows_for_a_missing_locked_version_only_if_a_client_could_delete_it(tmp_path):
-    drive = tmp_path / "drive"
-    lock = {"Bucket": "locked", "ObjectLockRetainUntilDate": datetime.now(UTC) + timedelta(days=1)}
-
-    def removal():
-        words = [*DYNAFS, "minio", "remove", "--data", drive]
-        done = subprocess.run(words, input="n\n", capture_output=True, text=True, check=False)
-        return " ".join((done.stdout + done.stderr).split())
-
-    with minio_on(minio_program(), tmp_path, str(drive)) as minio:
-        minio.s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
-        minio.s3.put_object(**lock, Key="kept", Body=b"kept", ObjectLockMode="COMPLIANCE")
-        version = minio.s3.put_object(**lock, Key="gone", Body=b"gone", ObjectLockMode="GOVERNANCE")["VersionId"]
-        with dynafs_on(tmp_path, str(drive)) as dynafs:
-            dynafs.s3.delete_object(Bucket="locked", Key="gone", VersionId=version, BypassGovernanceRetention=True)
-            assert "1 version verified" in removal()
-            minio.s3.put_object(**lock, Key="unseen", Body=b"unseen", ObjectLockMode="COMPLIANCE")
-            assert "is missing, although no client could delete it" in removal()
+    assert (done.returncode, "has not read" in done.stdout, (other / "plain").exists()) == (1, True, True)
 
 
 def test_start_that_was_killed_between_two_drives_gives_each_the_state(tmp_path_factory, tmp_path):

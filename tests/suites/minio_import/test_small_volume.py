@@ -122,7 +122,7 @@ def test_later_change_by_minio_is_refused_until_exactly_that_one_is_ignored(volu
     name, _, value = message.rpartition("start once with ")[2].partition(".")[0].partition("=")
     with running(volume, **{name: value}) as server:
         assert objects(server.s3) == ALL
-        assert "has skipped later changes" in command("minio", "remove", "--data", volume.drive, "--yes")[1]
+        assert "MinIO has changed" in command("minio", "remove", "--data", volume.drive, "--yes")[1]
     start_minio_once(volume)
     with running(volume):
         pass
@@ -326,20 +326,6 @@ def test_bucket_policy_gives_a_user_no_more_than_in_minio(volume):
     assert "that name users are left out" in report(volume)
 
 
-def test_interrupted_removal_goes_on_unless_minio_has_written_since(volume):
-    remove = ("minio", "remove", "--data", volume.drive)
-    store = [volume.drive / ".dynafs"]
-    with running(volume):
-        write_state(store, read_state(store), removing=[".minio.sys", "docs", "empty"])
-        volume.put("docs/unseen", b"only in MinIO")
-        assert "MinIO has changed" in command(*remove, "--yes")[1]
-        (volume.drive / ".minio.sys/format.json").unlink()
-    with running(volume):
-        assert command(*remove, answer="n\n")[0] != 0
-        assert command(*remove, "--yes")[0] == 0
-    assert [path.name for path in volume.drive.iterdir()] == [".dynafs"]
-
-
 def test_removal_verifies_allows_for_later_writes_and_asks(volume):
     remove = ("minio", "remove", "--data", volume.drive)
     with running(volume) as server:
@@ -350,7 +336,7 @@ def test_removal_verifies_allows_for_later_writes_and_asks(volume):
         assert "2 versions verified" in text
         assert "docs/a.txt" in text
         volume.copy_in("docs/by-hand", b"NO CHECKSUM")
-        assert "docs/by-hand differs" in command(*remove, "--yes")[1]
+        assert "docs/by-hand: the store's copy differs" in command(*remove, "--yes")[1]
         volume.copy_in("docs/by-hand", ALL["by-hand"])
         volume.put("docs/unseen", b"only in MinIO")
         assert "MinIO has changed" in command(*remove, "--yes")[1]

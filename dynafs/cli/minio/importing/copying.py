@@ -7,11 +7,13 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
+from dynafs.cli.minio.importing.accounts import Accounts
+from dynafs.cli.minio.importing.ledger import Ledger, carried
 from dynafs.cli.minio.importing.progress import Progress
-from dynafs.cli.minio.importing.report import Report
+from dynafs.cli.minio.importing.report import Report, subject_of
 from dynafs.cli.minio.importing.room import full_disk_refusal
 from dynafs.cli.minio.importing.survey import PlannedObject
-from dynafs.cli.minio.importing.versions import MARKER, RANDOM_VARIABLE, PlannedVersion, subject_of
+from dynafs.cli.minio.importing.versions import MARKER, RANDOM_VARIABLE, PlannedVersion
 from dynafs.core.files import FileName, Version
 from dynafs.core.files.history.ids import NULL_ID
 from dynafs.core.files.history.origins import Origin
@@ -19,7 +21,7 @@ from dynafs.core.files.version import ETAG_DIGEST
 from dynafs.errors import DynafsError, NotFound, OutcomeUnknown, PreconditionFailed, StoreFull, WriteQuorumLost
 from dynafs.local.observe.events import get_logger
 from dynafs.minio_volume import Care, StoredVersion, Unreadable
-from dynafs.minio_volume.contents import OnlyEtagDiffers, contents_of, read_with
+from dynafs.minio_volume.contents import OnlyEtagDiffers, Reading, contents_of, read_with, readings_of
 from dynafs.services import Services
 
 log = get_logger()
@@ -49,9 +51,16 @@ async def patiently(step: Callable[[], Awaitable[T]]) -> T:
 
 
 class ObjectCopier:
-    """Copies objects, several at a time."""
+    """Copies objects, several at a time.
 
-    def __init__(self, services: Services, report: Report, progress: Progress, *, is_resumed: bool) -> None:
+    ledger: has the versions that are in the store.
+    """
+
+    def __init__(
+        self, services: Services, report: Report, accounts: Accounts, progress: Progress, *, is_resumed: bool
+    ) -> None:
+        self.ledger = Ledger()
+        self._accounts = accounts
         self._services = services
         self._report = report
         self._progress = progress
@@ -68,8 +77,12 @@ class ObjectCopier:
             must_look, may_exist = may_exist, True
             return await self._copy(planned, await self._present(planned.name) if must_look else [])
 
-        for source, reason in await patiently(attempt):
-            self._report.refuse(subject_of(planned.name, source), reason)
+        failed = await patiently(attempt)
+        for source, reason in failed:
+            self._report.refuse(subject_of(planned.name, source.id), reason)
+        if failed:
+            self._accounts.add(planned.entry, planned.refused_count, times=-1)
+            self._accounts.add(planned.entry, planned.refused_count + len(failed))
 
     async def _present(self, name: FileName) -> list[Version]:
         """Return the versions that the store has, newest first."""
@@ -90,14 +103,14 @@ class ObjectCopier:
 
     async def _copy(self, planned: PlannedObject, present: list[Version]) -> list[tuple[StoredVersion, str]]:
         """Add the versions that are missing; return those that have failed, each with the reason."""
-        name, versions = planned
+        name, versions, _ = planned
         by_id = {one.s3_id or NULL_ID: one for one in present}
         newest = present[0].number if present else 0
         failed = []
         for version in (one for one in versions if not one.obstacle):
             self._progress.add(0, 1)
             if stored := by_id.get(version.source.id):
-                self._note_verification(name, version.source, stored)
+                self._note_carried(name, version.source, stored)
                 self._progress.add(version.source.size_bytes)
             elif version.origin.number <= newest:
                 failed.append((version.source, await asyncio.to_thread(_why_left_out, version.source)))
@@ -115,39 +128,41 @@ class ObjectCopier:
     async def _add(self, name: FileName, version: PlannedVersion) -> str:
         """Add a version; return why that is impossible, or an empty string."""
         reason = ""
-        for care in Care:
+        for reading in readings_of(version.source):
             try:
-                await self._add_with(name, version, care)
+                await self._add_with(name, version, reading)
             except OnlyEtagDiffers as error:
-                reason = f"{error}; if MinIO ran with --no-compat, set {RANDOM_VARIABLE}=true"
+                reason = f"{error}; if MinIO serves it right, as under --no-compat, set {RANDOM_VARIABLE}=true"
             except Unreadable as error:
                 reason = str(error)
             else:
                 return ""
         return reason
 
-    async def _add_with(self, name: FileName, version: PlannedVersion, care: Care) -> None:
+    async def _add_with(self, name: FileName, version: PlannedVersion, reading: Reading) -> None:
         """Raises Unreadable after the last piece of wrong contents, which keeps their upload from its commit."""
         source, origin, draft, _ = version
-        if care is Care.HASHES and source.is_etag_random:
+        if reading.is_etag_of_stored or (reading.care is Care.HASHES and source.is_etag_random):
             draft = replace(draft, metadata={**draft.metadata, ETAG_DIGEST: "none"})
         add = partial(self._services.imports.add, name, origin, draft)
         if source.size_bytes > WHOLE_SIZE_BYTES_MAX:
             async with self._streams:
-                await add(self._pieces(source, care))
+                await add(self._pieces(source, reading))
         else:
-            await add(b"" if source.is_marker else await asyncio.to_thread(b"".join, contents_of(source, care)))
+            await add(b"" if source.is_marker else await asyncio.to_thread(b"".join, contents_of(source, reading)))
             self._progress.add(source.size_bytes)
-        self._note_verification(name, source, draft)
+        self._note_carried(name, source, draft)
 
-    def _note_verification(self, name: FileName, source: StoredVersion, stored: Version) -> None:
-        if source.has_digest and stored.metadata.get(ETAG_DIGEST) == "none":
-            self._report.note(subject_of(name, source), "its ETag is no MD5, so MinIO's hashes have verified it")
+    def _note_carried(self, name: FileName, source: StoredVersion, stored: Version) -> None:
+        self.ledger.add(carried(str(name), source))
+        if source.stored and source.is_etag_random and stored.metadata[ETAG_DIGEST] == "none" and source.has_digest:
+            how = "MinIO's hashes have verified it" if source.stored.has_hashes else "it is copied without verification"
+            self._report.note(subject_of(name, source.id), f"its ETag is not the MD5 of its contents, so {how}")
 
-    async def _pieces(self, source: StoredVersion, care: Care) -> AsyncIterator[bytes]:
-        pieces = contents_of(source, care)
+    async def _pieces(self, source: StoredVersion, reading: Reading) -> AsyncIterator[bytes]:
+        pieces = contents_of(source, reading)
         while (piece := await asyncio.to_thread(next, pieces, None)) is not None:
-            self._progress.add(len(piece) if care is Care.NONE else 0)
+            self._progress.add(len(piece) if reading == Reading() else 0)
             yield piece
 
 

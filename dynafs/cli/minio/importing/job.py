@@ -13,13 +13,15 @@ from msgspec.structs import replace
 
 from dynafs import __version__
 from dynafs.api.spec import Spec
+from dynafs.cli.minio.importing.changes import ChangeCheck, changes_in, survey_as_imported
 from dynafs.cli.minio.importing.copying import ObjectCopier, patiently
+from dynafs.cli.minio.importing.ledger import Ledger
 from dynafs.cli.minio.importing.progress import Progress
 from dynafs.cli.minio.importing.report import REPORT_FILE, ImportRefused, Report
 from dynafs.cli.minio.importing.room import Room, full_disk_refusal
 from dynafs.cli.minio.importing.server_plan import Root
 from dynafs.cli.minio.importing.state import IMPORTER, ImportState, read_state, traces_in, write_state
-from dynafs.cli.minio.importing.survey import PlannedObject, Survey
+from dynafs.cli.minio.importing.survey import Finding, PlannedObject, Survey, open_volume
 from dynafs.cli.output import message_of
 from dynafs.core.access.key import ROOT_KEY
 from dynafs.core.files.bucket_fields import CREATED
@@ -29,6 +31,8 @@ from dynafs.errors.counts import counted
 from dynafs.local.observe.events import get_logger
 from dynafs.local.observe.supervision import cancel_and_wait
 from dynafs.local.storage.os_errors import FULL_ERRNOS
+from dynafs.minio_volume import Volume
+from dynafs.minio_volume.first_choice import FirstVolume
 from dynafs.services import Services
 
 log = get_logger()
@@ -95,17 +99,25 @@ class ImportJob:
             if not state.fingerprint:
                 hard_mark = self._services.settings.storage.hard_mark
                 await asyncio.to_thread(Room(self._stores, self._services.ring.n, hard_mark).check, survey)
-                await self._save(importer=IMPORTER, fingerprint=survey.fingerprint, server=survey.server.record)
+                await self._save_fingerprint(survey)
+            elif state.importer < IMPORTER:
+                await self._take_over(survey)
             self._check_unchanged(survey)
             await self._apply(Spec({name: one.first_spec for name, one in survey.buckets.items()}, survey.keys))
-            self._check_unchanged(await self._copy(survey, report, is_resumed=bool(state.fingerprint)))
+            ledger = await self._copy(survey, report, is_resumed=bool(state.fingerprint))
+            for line in survey.accounts.lines():
+                report.say(line)
             report.check(str(self._report_path))
             if (later := await asyncio.to_thread(traces_in, state.paths)) != traces:
                 self._check_unchanged(await self._survey(Report()))
             await self._finish_buckets(survey)
+            await asyncio.to_thread(ledger.write, self._stores)
             skipped = f"{counted(report.refused_count, 'item')} skipped"
             report.say(f"complete: the volume has {survey.summary}; {skipped}")
-        await self._save(phase="complete", traces=later, skipped_count=report.refused_count)
+        # An earlier attempt may have lacked the password for the files that the record describes.
+        await self._save(
+            phase="complete", traces=later, skipped_count=report.refused_count, server=survey.server.record
+        )
         log.info("import.completed", volume=survey.summary, skipped=report.refused_count, report=str(self._report_path))
 
     @contextmanager
@@ -118,24 +130,45 @@ class ImportJob:
             file.flush()
             os.fsync(file.fileno())
 
-    def _check_unchanged(self, survey: Survey) -> None:
-        if survey.changes_since(self._state):
-            way_on = f"Stop MinIO, remove {' '.join(map(str, self._stores))}, and start again. No client has used it."
-            raise ImportRefused("MinIO has changed objects or users since this import began", [way_on])
+    async def _save_fingerprint(self, survey: Survey) -> None:
+        await self._save(importer=IMPORTER, fingerprint=survey.fingerprint.text, server=survey.server.record)
 
-    async def _survey(self, report: Report) -> Survey:
-        survey = await asyncio.to_thread(Survey, self._state.paths, self._root, report)
-        self._look = lambda: f"checking MinIO's volume: {counted(survey.version_count, 'version')} so far"
-        async for _ in _objects_of(survey):
-            pass
+    async def _take_over(self, survey: Survey) -> None:
+        """Go on with an import that release 1.1.0 has begun, if it has chosen the same versions."""
+        first = await asyncio.to_thread(survey_as_imported, self._state, self._root)
+        await self._walk(first, first.findings())
+        self._check_unchanged(first)
+        if (await self._survey(Report(), FirstVolume)).fingerprint.text != survey.fingerprint.text:
+            raise self._start_again("release 1.1.0 has begun this import, and has misread the volume")
+        await self._save_fingerprint(survey)
+
+    def _check_unchanged(self, survey: Survey) -> None:
+        if changes_in(survey, self._state):
+            raise self._start_again("MinIO has changed objects or users since this import began")
+
+    def _start_again(self, reason: str) -> ImportRefused:
+        way_on = f"Stop MinIO, remove {' '.join(map(str, self._stores))}, and start again. No client has used it."
+        return ImportRefused(reason, [way_on])
+
+    async def _open(self, report: Report, kind: type[Volume] = Volume) -> Survey:
+        return await asyncio.to_thread(lambda: Survey(open_volume(self._state.paths, kind), self._root, report))
+
+    async def _survey(self, report: Report, kind: type[Volume] = Volume) -> Survey:
+        survey = await self._open(report, kind)
+        await self._walk(survey, survey.findings())
         return survey
 
-    async def _copy(self, totals: Survey, report: Report, *, is_resumed: bool) -> Survey:
-        """Walk the volume again and copy it; return what that walk has seen."""
-        survey = await asyncio.to_thread(Survey, self._state.paths, self._root, Report())
+    async def _walk(self, survey: Survey, findings: Iterator[Finding]) -> None:
+        self._look = lambda: f"checking MinIO's volume: {counted(survey.version_count, 'version')} so far"
+        async for _ in _objects_in(findings):
+            pass
+
+    async def _copy(self, totals: Survey, report: Report, *, is_resumed: bool) -> Ledger:
+        """Walk the volume again and copy it; return the versions that the store has."""
+        survey = await self._open(Report())
         progress = Progress(totals.version_count, totals.size_bytes)
         self._look = progress.look
-        copier = ObjectCopier(self._services, report, progress, is_resumed=is_resumed)
+        copier = ObjectCopier(self._services, report, totals.accounts, progress, is_resumed=is_resumed)
         queue = asyncio.Queue[PlannedObject | None](BATCH_OBJECTS)
 
         async def work() -> None:
@@ -146,13 +179,14 @@ class ImportJob:
             async with asyncio.TaskGroup() as workers:
                 for _ in range(COPIES_AT_ONCE):
                     workers.create_task(work())
-                async for planned in _objects_of(survey):
+                async for planned in _objects_in(survey.findings()):
                     await queue.put(planned)
                 for _ in range(COPIES_AT_ONCE):
                     await queue.put(None)
         except ExceptionGroup as group:
             raise group.exceptions[0] from None
-        return survey
+        self._check_unchanged(survey)
+        return copier.ledger
 
     async def _finish_buckets(self, survey: Survey) -> None:
         for name, plan in survey.buckets.items():
@@ -177,7 +211,9 @@ class ImportJob:
         state = self._state
         traces = await asyncio.to_thread(traces_in, state.paths)
         try:
-            found = (await self._survey(Report())).changes_since(state)
+            check = await asyncio.to_thread(ChangeCheck, self._stores, state, self._root)
+            await self._walk(check.survey, check.findings())
+            found = check.changes
             what = "MinIO has changed objects or users in this volume since dynafs imported it"
         except ImportRefused as refusal:
             found = "unreadable"
@@ -205,8 +241,8 @@ def _enabled_since(since_ms: int, versioning: Versioning) -> Versioning:
     return replace(versioning, enabled_ms=min(since_ms, versioning.enabled_ms))
 
 
-async def _objects_of(survey: Survey) -> AsyncIterator[PlannedObject]:
-    objects = survey.objects()
-    while batch := await asyncio.to_thread(lambda: list(islice(objects, BATCH_OBJECTS))):
-        for planned in filter(None, batch):
-            yield planned
+async def _objects_in(findings: Iterator[Finding]) -> AsyncIterator[PlannedObject]:
+    while batch := await asyncio.to_thread(lambda: list(islice(findings, BATCH_OBJECTS))):
+        for found in batch:
+            if isinstance(found, PlannedObject):
+                yield found

@@ -1,136 +1,135 @@
-"""Verifies an import once more through a running node, and removes MinIO's files."""
+"""Deletes MinIO's files one by one, and only those that a `Verification` has released.
 
-import asyncio
+It finds them by a plain walk of its own, and looks into each again just before it goes. So a file or a version that the
+reader has not accounted for stays, whether the reader has missed it or somebody has added it since.
+"""
+
 import os
-import shutil
-import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 
-from blake3 import blake3
-
-from dynafs.api.versions import VersionEntry
-from dynafs.cli.minio.importing.report import NAMED_MAX, ImportRefused, Report, printable
-from dynafs.cli.minio.importing.server_plan import Root
-from dynafs.cli.minio.importing.state import ImportState, write_state
-from dynafs.cli.minio.importing.survey import EMPTY_FINGERPRINT, PlannedObject, Survey
-from dynafs.cli.minio.importing.versions import PlannedVersion, subject_of
-from dynafs.client import DynafsClient
-from dynafs.cluster.jobs.tasks import gather_bounded
-from dynafs.config.path_checks import lexists
-from dynafs.core.causality.stamp import COUNTER_BITS
-from dynafs.core.files import FileName
-from dynafs.errors import NotFound, ServerRefused
-from dynafs.errors.counts import counted
-from dynafs.minio_volume import Unreadable
-from dynafs.minio_volume.contents import read_with
-from dynafs.minio_volume.drives import FORMAT_FILE
+from dynafs.cli.minio.importing.ledger import Ledger
+from dynafs.cli.minio.importing.report import ImportRefused, printable
+from dynafs.cli.minio.importing.state import ImportState, traces_in, write_state
+from dynafs.minio_volume import Entry
+from dynafs.minio_volume.drives import FORMAT_FILE, FS, Layout
 from dynafs.minio_volume.model import SYSTEM
+from dynafs.minio_volume.plain_walk import PlainFile, files_below
+from dynafs.minio_volume.volume import bucket_folders
 
-COMPARISONS_AT_ONCE = 8
-_STAY = "MinIO's files stay"
 
+class Removal:
+    """What may be deleted of a volume, and what is kept. Without a verification, that is every file in a bucket.
 
-class Verification:
-    """Compares the store with MinIO's volume. Clients may have deleted or replaced objects since the import.
-
-    absent: the first of those, and of the keys that were revoked since.
+    ledger: what the store keeps for a later run.
+    had_changes: whether MinIO has changed the volume since the import.
+    is_fs: whether the volume has the layout `fs`.
     """
 
-    def __init__(self, state: ImportState, root: Root) -> None:
-        """Raise ImportRefused unless the import has carried everything."""
+    def __init__(self, stores: Sequence[Path], state: ImportState, say: Callable[[str], object]) -> None:
+        """Raise ImportRefused unless the import is complete. say: takes a line about something that is kept."""
         if state.phase != "complete":
-            raise ImportRefused(f"the import is not complete; {_STAY}")
-        if state.skipped_count or state.ignored:
-            what = "later changes of MinIO" if state.ignored else counted(state.skipped_count, "item")
-            raise ImportRefused(f"the import has skipped {what}, which only MinIO's files have; {_STAY}")
+            raise ImportRefused("the import is not complete; start the store, which resumes it")
+        self._stores = stores
         self._state = state
-        self.survey = Survey(state.paths, root, Report())
-        for drive, reason in self.survey.unusable_drives.items():
-            if any(lexists(drive / name) for name in (SYSTEM, *self.survey.buckets)):
-                raise ImportRefused(f"the import has not read {drive}, since {reason}; move its folders away first")
-        self.equal_count = self.absent_count = 0
-        self.absent: list[str] = []
+        self._say = say
+        self._verdicts = Ledger()
+        self._unread_drives: Collection[Path] = ()
+        self.is_fs = False
+        self.ledger = Ledger()
+        self.had_changes = state.had_changes
+        self.kept_count = 0
 
-    async def run(self, client: DynafsClient) -> None:
-        """Read every version from both. Raises ImportRefused, and the client's errors."""
-        survey = self.survey
-        for key_id in sorted(survey.keys.keys() - {key.id for key in await client.keys()}):
-            self._note_absent(f"key {key_id}")
-        objects = filter(None, survey.objects())
-        workers = (self._compare_all(client, objects) for _ in range(COMPARISONS_AT_ONCE))
-        await gather_bounded(workers, COMPARISONS_AT_ONCE)
-        if survey.changes_since(self._state):
-            raise ImportRefused(f"MinIO has changed objects or users since the import; {_STAY}")
-        if survey.stray_count:
-            files = f"{counted(survey.stray_count, 'file')} that MinIO did not write"
-            raise ImportRefused(f"the buckets' folders have {files}, which the report names; move those away first")
+    def read_by(self, layout: Layout) -> None:
+        """Take the layout by which the volume is verified."""
+        self._unread_drives = layout.unusable
+        self.is_fs = layout.name == FS
 
-    def _note_absent(self, subject: str) -> None:
-        self.absent_count += 1
-        if len(self.absent) < NAMED_MAX:
-            self.absent.append(printable(subject))
+    def release(self, entry: Entry) -> None:
+        """Let the files of an object go, as long as they have only these versions."""
+        for path in set(entry.files):
+            self._verdicts.add(("released", path))
+        # The first file is the one with the versions.
+        for path in entry.files[:1]:
+            for stamp in entry.stamps:
+                self._verdicts.add(("version", path, *stamp))
+        for full_path in entry.unread:
+            self._verdicts.add(("outvoted", full_path))
 
-    async def _compare_all(self, client: DynafsClient, objects: Iterator[PlannedObject]) -> None:
-        for name, versions in objects:
-            stored = await _versions_of(client, name)
-            for version in versions:
-                await self._compare(client, name, version, stored)
+    def release_leftover(self, path: str) -> None:
+        """Let a file go that a failed write has left."""
+        self._verdicts.add(("released", path))
 
-    async def _compare(
-        self, client: DynafsClient, name: FileName, version: PlannedVersion, stored: dict[tuple[int, str], VersionEntry]
-    ) -> None:
-        subject = subject_of(name, version.source)
-        if (entry := stored.get((version.origin.number >> COUNTER_BITS, version.draft.etag))) is None:
-            if version.draft.lock.outlasts(time.time_ns() // 1_000_000):
-                raise ImportRefused(printable(f"{subject} is missing, although no client could delete it; {_STAY}"))
-            self._note_absent(subject)
-            return
-        if not entry.is_delete_marker:
-            ours = blake3()
-            async with client.open(name.bucket, name.path, version_id=entry.version_id) as file:
-                async for piece in file.pieces():
-                    ours.update(piece)
-            try:
-                # The import has already decided whether its ETag must match.
-                theirs = await asyncio.to_thread(read_with, version.source._replace(is_etag_random=True), _digest_of)
-            except Unreadable as error:
-                raise ImportRefused(printable(f"{subject} cannot be compared: {error}; {_STAY}")) from None
-            if ours.digest() != theirs:
-                raise ImportRefused(printable(f"{subject} differs from MinIO's; {_STAY}"))
-        self.equal_count += 1
+    def keep(self, subject: str, reason: str, files: Iterable[str] = ()) -> None:
+        """Name something that stays, with its files."""
+        self.kept_count += 1
+        self._say(printable(f"{subject}: {reason}"))
+        for path in files:
+            self._verdicts.add(("named", path))
 
+    def check_files(self) -> None:
+        """Name the files that belong to no object. Raises ImportRefused, OSError."""
+        for drive in self._unread_drives:
+            if any(self._files_on(drive)):
+                self.keep(str(drive), "the import has not read this drive, which has no place in an erasure set")
+        for file in self._files_to_judge():
+            if not self._is_released(file) and ("named", file.path) not in self._verdicts:
+                is_link = os.path.islink(file.full_path)  # noqa: PTH114
+                self.keep(str(file.full_path), "it is a link" if is_link else "it belongs to no verified object")
 
-async def _versions_of(client: DynafsClient, name: FileName) -> dict[tuple[int, str], VersionEntry]:
-    try:
-        return {(one.modified_unix_ms, one.etag): one async for one in client.versions(name.bucket, name.path)}
-    except ServerRefused as error:
-        if error.remote_code != NotFound.code:
-            raise
-        return {}
+    def run(self) -> None:
+        """Delete the released files, and MinIO's own folder if nothing else is left. Raises ImportRefused, OSError."""
+        self.ledger.write(self._stores)
+        self._save(is_removing=True, removing=[], is_audited=True, had_changes=self.had_changes)
+        for file in self._files_to_judge():
+            if self._is_released(file):
+                file.full_path.unlink()
+        self._remove_empty_folders(self._state.folders)
+        if not self.kept_count:
+            self.check_files()  # somebody may have added one
+        if not self.kept_count:
+            self._remove_system_folders()
+            Ledger().write(self._stores)
+        drives = self._state.paths
+        folders = [name for name in self._state.folders if any(os.path.lexists(drive / name) for drive in drives)]
+        self._save(folders=folders, traces=traces_in(drives))
 
+    def _save(self, **changes: object) -> None:
+        self._state = write_state(self._stores, self._state, **changes)
 
-def _digest_of(pieces: Iterable[bytes]) -> bytes:
-    digest = blake3()
-    for piece in pieces:
-        digest.update(piece)
-    return digest.digest()
+    def _files_to_judge(self) -> Iterator[PlainFile]:
+        for drive in self._state.paths:
+            if drive not in self._unread_drives:
+                yield from self._files_on(drive)
 
+    def _files_on(self, drive: Path) -> Iterator[PlainFile]:
+        for folder in sorted(bucket_folders(drive)) if os.path.lexists(drive) else ():
+            yield from files_below(drive, folder)
 
-def begin_removal(stores: Sequence[Path], state: ImportState, survey: Survey) -> ImportState:
-    """Record what is to be removed, so that an interrupted removal can go on. Raises OSError."""
-    return write_state(stores, state, removing=[SYSTEM, *(name for name in survey.buckets if name in state.folders)])
+    def _is_released(self, file: PlainFile) -> bool:
+        """Raise ImportRefused if the file of a released object has another version."""
+        if ("released", file.path) not in self._verdicts:
+            return False
+        if ("outvoted", str(file.full_path)) in self._verdicts:
+            return True
+        versions = file.versions(is_fs=self.is_fs)
+        if versions is None or not all(("version", file.path, *one) in self._verdicts for one in versions):
+            way_on = "Stop whatever writes there, and run this again. If that does not help, move its object away."
+            raise ImportRefused(printable(f"{file.full_path} has a version that was not verified"), [way_on])
+        return True
 
+    def _remove_system_folders(self) -> None:
+        # Without this file, nothing takes the rest for a volume. If it is there again, MinIO has run since.
+        for drive in self._state.paths:
+            (drive / FORMAT_FILE).unlink(missing_ok=True)
+        for drive in self._state.paths:
+            for file in files_below(drive, SYSTEM):
+                file.full_path.unlink()
+        self._remove_empty_folders([SYSTEM])
 
-def remove_files(stores: Sequence[Path], state: ImportState) -> None:
-    """Remove the folders that `begin_removal` has recorded. Raises OSError."""
-    # Without this file, nothing takes the rest for a volume. If it is there again, MinIO has run since.
-    for drive in state.paths:
-        (drive / FORMAT_FILE).unlink(missing_ok=True)
-    for path in (drive / name for name in state.removing for drive in state.paths):
-        if os.path.islink(path):  # noqa: PTH114
-            path.unlink()
-        elif lexists(path):
-            shutil.rmtree(path)
-    folders = [name for name in state.folders if name not in state.removing]
-    write_state(stores, state, removing=[], folders=folders, fingerprint=EMPTY_FINGERPRINT)
+    def _remove_empty_folders(self, names: Iterable[str]) -> None:
+        for top in (drive / name for name in names for drive in self._state.paths):
+            for folder, _, _ in () if os.path.islink(top) else os.walk(top, topdown=False):  # noqa: PTH114
+                with suppress(OSError):  # it has something that is kept, or it is a mount point
+                    Path(folder).rmdir()

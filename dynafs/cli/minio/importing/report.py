@@ -5,9 +5,12 @@ from collections.abc import Callable, Sequence
 
 from dynafs.errors import StoreRefused
 from dynafs.errors.counts import counted
+from dynafs.minio_volume.model import NULL_ID
 
 REPORT_FILE = "minio-import.txt"
 SKIP_VARIABLE = "DYNAFS_MINIO_SKIP_REFUSED"
+#: Begins the line of a refusal.
+REFUSAL_MARK = "not imported: "
 #: How many refusals a message names.
 NAMED_MAX = 10
 _GUIDE = "from-minio.md#what-is-refused in the manual"
@@ -31,6 +34,11 @@ def printable(text: str) -> str:
     return text if text.isprintable() else repr(text)[1:-1]
 
 
+def subject_of(name: object, version_id: str) -> str:
+    """Return how the report names a version of an object."""
+    return str(name) if version_id == NULL_ID else f"{name} (version {version_id})"
+
+
 class Report:
     """Takes the findings of an import, and passes each on as a line."""
 
@@ -38,6 +46,7 @@ class Report:
         self._write = write
         self.refusals: list[str] = []
         self.refused_count = 0
+        self._noted: set[tuple[str, str]] = set()
         #: whether the operator has agreed to go without what is refused
         self.is_skipping = is_on(SKIP_VARIABLE)
 
@@ -49,9 +58,19 @@ class Report:
         """Add something that the operator should know, but that does not stop the import."""
         self.say(f"note: {subject}: {text}")
 
+    def note_once(self, subject: str, text: str, example: str) -> None:
+        """Add a note that can hold for any number of objects, with the first of them."""
+        if (subject, text) not in self._noted:
+            self._noted.add((subject, text))
+            self.note(subject, f"{text} (for example of {example})")
+
+    def leave_out(self, subject: str, reason: str) -> None:
+        """Add something that a drive has, but that MinIO does not serve either."""
+        self.say(f"left out: {subject}: {reason}")
+
     def refuse(self, subject: str, reason: str) -> None:
         """Add something that cannot be imported."""
-        self.say(f"not imported: {subject}: {reason}")
+        self.say(f"{REFUSAL_MARK}{subject}: {reason}")
         self.refused_count += 1
         if len(self.refusals) < NAMED_MAX:
             self.refusals.append(printable(f"{subject}: {reason}"))

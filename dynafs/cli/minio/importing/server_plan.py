@@ -11,12 +11,11 @@ from dynafs.cli.minio.importing.server_record import Digests, ServerRecord, dige
 from dynafs.cli.minio.importing.server_settings import origins_in, report_settings
 from dynafs.cli.minio.importing.silo import SiloMarks
 from dynafs.cli.minio.importing.users import NO_USERS, archive_of, keys_of
-from dynafs.cli.minio.importing.users_1_1_0 import users_as_in_1_1_0
 from dynafs.config.checks import is_origin
 from dynafs.minio_volume import Unreadable, Volume
 from dynafs.minio_volume.settings import config_document, plain_document
 
-__all__ = ["Root", "ServerPlan", "ServerRecord", "is_slow_to_open", "stored_origins", "users_as_in_1_1_0"]
+__all__ = ["Root", "ServerPlan", "ServerRecord", "is_slow_to_open", "stored_origins"]
 
 _CONFIG = "config.json"
 #: The sealed files that take about two seconds to open.

@@ -33,7 +33,9 @@ class ImportState(msgspec.Struct, frozen=True, kw_only=True):
     ignored: the fingerprint of later changes that the operator has chosen to go without.
     skipped_count: the objects, settings and users that were not imported.
     refusal: why the last start has stopped, as a message and its details.
-    removing: the folders of each drive whose removal has begun.
+    is_removing: whether the removal of MinIO's files has begun. It stays set.
+    had_changes: whether MinIO had changed the volume by then.
+    removing: the folders whose removal release 1.1.0 has begun, and not ended.
     """
 
     revision: int = 0
@@ -49,6 +51,8 @@ class ImportState(msgspec.Struct, frozen=True, kw_only=True):
     ignored: str = ""
     skipped_count: int = 0
     refusal: list[str] = []
+    is_removing: bool = False
+    had_changes: bool = False
     removing: list[str] = []
 
     @property

@@ -1,25 +1,26 @@
 """One walk of a volume: what it becomes, what must be refused, how large it is, and its fingerprint."""
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
 from dynafs.api.sizes import human_size
+from dynafs.cli.minio.importing.accounts import Accounts, Fate
 from dynafs.cli.minio.importing.buckets import UNKNOWN_BUCKET, BucketPlan, plan_bucket
 from dynafs.cli.minio.importing.fingerprints import Fingerprint, comparable
-from dynafs.cli.minio.importing.report import ImportRefused, Report
-from dynafs.cli.minio.importing.server_plan import Root, ServerPlan, users_as_in_1_1_0
-from dynafs.cli.minio.importing.state import ImportState
-from dynafs.cli.minio.importing.versions import PlannedVersion, plan_versions, subject_of
+from dynafs.cli.minio.importing.report import ImportRefused, Report, subject_of
+from dynafs.cli.minio.importing.server_plan import Root, ServerPlan
+from dynafs.cli.minio.importing.versions import PlannedVersion, header_notes, plan_versions
 from dynafs.core.files import FileName
 from dynafs.errors import NameInvalid
 from dynafs.errors.counts import counted
-from dynafs.minio_volume import Entry, StoredVersion, Unreadable, Volume
+from dynafs.minio_volume import Entry, StoredVersion, Stray, Unreadable, Volume
 from dynafs.minio_volume.model import NULL_ID
+from dynafs.minio_volume.plain_walk import files_below
 from dynafs.minio_volume.settings import BucketSettings, bucket_settings
+from dynafs.minio_volume.volume import bucket_folders
 
-#: That of a volume without objects, settings and users.
-EMPTY_FINGERPRINT = Fingerprint().text
 _ALWAYS_NOTED = {
     "going back": "MinIO still runs on this volume, but does not see what dynafs has written or deleted",
     "keys that begin with a slash": "MinIO has stored /a as a. dynafs keeps the slash, so remove it in the client",
@@ -32,48 +33,54 @@ class PlannedObject(NamedTuple):
 
     name: FileName
     versions: list[PlannedVersion]
+    entry: Entry
+
+    @property
+    def refused_count(self) -> int:
+        """How many of its versions are known to be refused before their contents are read."""
+        return sum(bool(one.obstacle) for one in self.versions)
+
+
+#: An object that can be written, one of which nothing can, or a file that is none.
+Finding = PlannedObject | Entry | Stray
+
+
+def open_volume(drives: Sequence[Path], kind: type[Volume] = Volume) -> Volume:
+    """Return the volume on some drives. Raises ImportRefused."""
+    try:
+        return kind(drives)
+    except Unreadable as error:
+        raise _unreadable(error) from None
+
+
+def _unreadable(error: Unreadable) -> ImportRefused:
+    return ImportRefused(f"MinIO's volume cannot be read: {error}")
 
 
 class Survey:
-    """Reads a volume's settings and users at once, and its objects during `objects`. The totals grow meanwhile."""
+    """Reads a volume's settings and users at once, and its objects during `findings`. The totals grow meanwhile.
 
-    def __init__(self, drives: Sequence[Path], root: Root, report: Report) -> None:
-        """Raise ImportRefused if the drives are no volume."""
+    fingerprint: of the buckets and objects that clients see. A start of MinIO or a lost drive does not change it.
+    """
+
+    def __init__(self, volume: Volume, root: Root, report: Report, fingerprint: Fingerprint | None = None) -> None:
+        """Raise ImportRefused if the drives cannot be listed."""
         try:
-            self._volume = Volume(drives)
-            names = self._volume.buckets()
+            self._folders = volume.folders()
         except Unreadable as error:
-            raise ImportRefused(f"MinIO's volume cannot be read: {error}") from None
-        self.unusable_drives = self._volume.layout.unusable
+            raise _unreadable(error) from None
+        self.volume = volume
         #: for each bucket, when it got its first version with an id, and its last null version
         self._first_ids_ms: dict[str, int] = {}
         self._last_nulls_ms: dict[str, int] = {}
         self._report = report
-        self._fingerprint = Fingerprint()
-        self._with_users = Fingerprint()
-        if users := users_as_in_1_1_0(self._volume):
-            self._with_users.add(users)
-        self.version_count = self.size_bytes = self.stray_count = 0
-        self._check_server()
-        self.server = ServerPlan(self._volume, root, report)
+        self.fingerprint = fingerprint or Fingerprint()
+        self.accounts = Accounts()
+        self.version_count = self.size_bytes = 0
+        self._check_drives()
+        self.server = ServerPlan(volume, root, report)
         self.keys = self.server.keys
-        self.buckets = {name: self._plan_bucket(name) for name in names}
-
-    @property
-    def fingerprint(self) -> str:
-        """A digest of what clients see in the volume. A start of MinIO, or the loss of a drive, does not change it."""
-        return self._fingerprint.text
-
-    def changes_since(self, state: ImportState) -> str:
-        """After the walk, return a fingerprint of what differs from the imported volume; empty if nothing does."""
-        if state.server is None:
-            return "" if self._with_users.text == state.fingerprint else self._with_users.text
-        of_server = self.server.changes_since(state.server)
-        if self.fingerprint == state.fingerprint and not of_server:
-            return ""
-        both = Fingerprint()
-        both.add(self.fingerprint, of_server)
-        return both.text
+        self.buckets = {name: self._plan_bucket(name) for name, is_bucket in self._folders.items() if is_bucket}
 
     @property
     def summary(self) -> str:
@@ -86,19 +93,28 @@ class Survey:
         """For each bucket with version ids, the time from which on its versioning is known to have been enabled."""
         return {name: max(first, self._last_nulls_ms.get(name, 0) + 1) for name, first in self._first_ids_ms.items()}
 
-    def objects(self) -> Iterator[PlannedObject | None]:
-        """Yield each object, and None for whatever else the walk meets, so that a caller can always pause."""
-        for bucket, plan in self.buckets.items():
-            for entry in self._volume.entries(bucket):
-                yield self._plan_object(entry, plan)
+    def findings(self) -> Iterator[Finding]:
+        """Yield all that the buckets' folders have, and report what is not carried."""
+        for folder, is_bucket in self._folders.items():
+            if not is_bucket:
+                self._report.leave_out(f"bucket {folder}", "enough sound drives lack it, so it was deleted")
+            for found in self.volume.contents(folder):
+                yield self._note_stray(found) if isinstance(found, Stray) else self._plan_object(found, folder)
+        for drive in self.volume.layout.unusable:
+            with suppress(OSError):
+                for file in (one for folder in bucket_folders(drive) for one in files_below(drive, folder)):
+                    self.accounts.files[Fate.UNPLACED] += 1
+                    yield Stray(file.path)
 
-    def _check_server(self) -> None:
-        volume = self._volume
+    def _check_drives(self) -> None:
+        volume = self.volume
         report = self._report
         for subject, text in _ALWAYS_NOTED.items():
             report.note(subject, text)
-        for reason in self.unusable_drives.values():
+        for reason in volume.layout.unusable.values():
             report.note("a drive is left out", reason)
+        for drive in sorted(volume.layout.healing):
+            report.note(str(drive), "MinIO is still healing this drive, so what it lacks counts as unknown")
         for gap in volume.gaps():
             report.refuse("the objects on missing drives", f"{gap}; name all drives of the server")
         if volume.has_uploads():
@@ -106,50 +122,65 @@ class Survey:
 
     def _plan_bucket(self, name: str) -> BucketPlan:
         try:
-            settings = bucket_settings(self._volume, name)
+            settings = bucket_settings(self.volume, name)
         except Unreadable as error:
             self._report.refuse(f"the settings of bucket {name}", str(error))
             return UNKNOWN_BUCKET
         # A bucket without settings counts only with its objects: MinIO takes any folder for one.
         if documents := [one for field in BucketSettings.__struct_fields__[1:] if (one := getattr(settings, field))]:
-            self._add_to_fingerprints(name, [*map(comparable, documents)])
+            self.fingerprint.add(name, [*map(comparable, documents)])
         return plan_bucket(name, settings, self._report)
 
-    def _plan_object(self, entry: Entry, bucket: BucketPlan) -> PlannedObject | None:
-        report = self._report
-        if entry.is_stray:
-            report.note(entry.path, "this file is no object of MinIO, and is not carried")
-            self.stray_count += 1
-            return None
-        self._add_to_fingerprints(
-            entry.path.encode(errors="surrogateescape"),
-            [(one.id, one.modified_ns, one.size_bytes, one.headers) for one in entry.versions],
+    def _note_stray(self, stray: Stray) -> Stray:
+        reason = (
+            "a failed write of MinIO has left this file" if stray.is_leftover else "this file is no object of MinIO"
         )
+        self._report.leave_out(stray.path, reason)
+        self.accounts.add_stray(stray)
+        return stray
+
+    def _plan_object(self, entry: Entry, bucket: str) -> PlannedObject | Entry:
+        report = self._report
+        for one in entry.left_out:
+            report.leave_out(subject_of(entry.path, one.id), one.why.value)
+        for problem in () if entry.obstacle else entry.unread.values():
+            report.leave_out(f"one drive's copy of {entry.path}", f"the other drives decide, since {problem}")
+        if not (entry.versions or entry.obstacle):
+            self.accounts.add(entry, 0)
+            return entry
+        if bucket not in self.buckets:
+            return self._refuse(entry, "too few drives have its bucket, but too few are sound to rule it out")
+        versions = [(one.id, one.modified_ns, one.size_bytes, one.headers) for one in entry.versions]
+        self.fingerprint.add(entry.path.encode(errors="surrogateescape"), versions)
         try:
             name = FileName.parse(*entry.path.partition("/")[::2])
         except NameInvalid as error:
-            report.refuse(entry.path, entry.obstacle or error.message)
-            return None
+            return self._refuse(entry, entry.obstacle or error.message)
         if entry.obstacle:
-            report.refuse(entry.path, entry.obstacle)
-            return None
-        versions = list(plan_versions(name, entry.versions, bucket))
-        for one in versions:
-            if one.obstacle:
-                report.refuse(subject_of(name, one.source), one.obstacle)
-                continue
-            if not one.source.has_digest:
-                report.note(str(name), "it has no checksum, so it is copied without verification")
-            self._count(name.bucket, one.source)
-        return PlannedObject(name, versions)
+            return self._refuse(entry, entry.obstacle)
+        planned = PlannedObject(name, list(plan_versions(name, entry.versions, self.buckets[bucket])), entry)
+        for version in planned.versions:
+            if version.obstacle:
+                report.refuse(subject_of(name, version.source.id), version.obstacle)
+            else:
+                self._count(name, version.source)
+        self.accounts.add(entry, planned.refused_count)
+        return planned
 
-    def _add_to_fingerprints(self, *values: object) -> None:
-        self._fingerprint.add(*values)
-        self._with_users.add(*values)
+    def _refuse(self, entry: Entry, reason: str) -> Entry:
+        self._report.refuse(entry.path, reason)
+        self.accounts.add(entry, len(entry.versions))
+        return entry._replace(obstacle=reason)
 
-    def _count(self, bucket: str, source: StoredVersion) -> None:
+    def _count(self, name: FileName, source: StoredVersion) -> None:
+        for note in source.notes:
+            self._report.note(subject_of(name, source.id), note)
+        for note in header_notes(source):
+            self._report.note_once(f"bucket {name.bucket}", note, example=name.path)
+        if not source.has_digest:
+            self._report.note(str(name), "it has no checksum, so it is copied without verification")
         self.version_count += 1
         self.size_bytes += source.size_bytes
         times, pick = (self._last_nulls_ms, max) if source.id == NULL_ID else (self._first_ids_ms, min)
         time_ms = max(source.modified_ns // 1_000_000, 1)
-        times[bucket] = pick(times.get(bucket, time_ms), time_ms)
+        times[name.bucket] = pick(times.get(name.bucket, time_ms), time_ms)

@@ -1,7 +1,7 @@
 """MinIO's drives, which become data directories, and the folders in them, which become buckets."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import islice
@@ -26,8 +26,7 @@ from dynafs.errors import DynafsError, StoreRefused
 from dynafs.local.storage.directory import SETTINGS_FILE, is_ours
 from dynafs.local.storage.first_start import check_first_start
 from dynafs.local.storage.other_stores import check_no_other_store
-
-_RANGE = re.compile(r"\{([0-9]{1,6})\.\.\.([0-9]{1,6})\}")
+from dynafs.minio_volume.drives import expanded
 
 
 def directories_of(found: Translation, arguments: Sequence[str]) -> list[Path]:
@@ -43,22 +42,13 @@ def directories_of(found: Translation, arguments: Sequence[str]) -> list[Path]:
         advice = "start one machine with its own directories, and add others with `dynafs join-token`"
         found.problems.add(source, f"{excerpt(remote)} is a remote drive; {advice} (operating/cluster.md)")
         return []
-    names = list(islice((name for word in words for name in _expanded(word)), MACHINE_NODES_MAX + 1))
+    names = list(islice((name for word in words for name in expanded(word)), MACHINE_NODES_MAX + 1))
     if len(names) > MACHINE_NODES_MAX:
         found.problems.add(source, f"name at most {MACHINE_NODES_MAX} directories")
     elif wrong := next((name for name in names if re.search(r"\{.*\.\..*\}", name)), None):
         found.problems.add(source, f"{excerpt(wrong)}: write a range with three dots and rising numbers, as {{1...4}}")
     found.translated.append(f"{source} -> " + " ".join(f"--data {name}" for name in names))
     return [user_path(name) for name in names]
-
-
-def _expanded(word: str) -> Iterator[str]:
-    """Yield the names that /disk{1...4} or /disk{01...16} stands for."""
-    if (span := _RANGE.search(word)) is None or int(span[1]) > int(span[2]):
-        yield word
-        return
-    for number in range(int(span[1]), int(span[2]) + 1):
-        yield from _expanded(f"{word[: span.start()]}{number:0{len(span[1])}}{word[span.end() :]}")
 
 
 class _Contents(NamedTuple):

@@ -13,7 +13,7 @@ from dynafs.cli.minio.importing.report import ImportRefused, Report
 from dynafs.cli.minio.importing.room import Room
 from dynafs.cli.minio.importing.server_plan import is_slow_to_open
 from dynafs.cli.minio.importing.state import IMPORTER, ImportState, begin_state, read_state
-from dynafs.cli.minio.importing.survey import Survey
+from dynafs.cli.minio.importing.survey import Survey, open_volume
 from dynafs.cli.minio.server.credentials import root_in
 from dynafs.cli.minio.server.translation import Translation
 from dynafs.cli.nodes.imported import GivenDirectories
@@ -100,9 +100,9 @@ class OldVolume:
             if is_slow_to_open(Volume(self.drives)):
                 return
         report = Report()
-        survey = Survey(self.drives, root_in(found), report)
+        survey = Survey(open_volume(self.drives), root_in(found), report)
         deadline_s = time.monotonic() + FIRST_LOOK_S
-        is_whole = all(time.monotonic() < deadline_s for _ in survey.objects())
+        is_whole = all(time.monotonic() < deadline_s for _ in survey.findings())
         report.check("`dynafs minio import DRIVE --dry-run`")
         if is_whole:
             self.room(found).check(survey)

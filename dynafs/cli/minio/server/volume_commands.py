@@ -4,21 +4,18 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from dynafs.cli.connection import Connection, connected_without_json
 from dynafs.cli.minio.server.serving import serve_translated
 from dynafs.cli.options import YesOption, data_directory, directory_path
-from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, message_of
+from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import out
 from dynafs.errors import ConfigError, DynafsError
 from dynafs.errors.counts import counted
 from dynafs.system import loading_modules
-
-if TYPE_CHECKING:
-    from dynafs.cli.minio.importing.removal import Verification
 
 
 @contextmanager
@@ -55,7 +52,7 @@ def import_volume(
     with loading_modules():
         from dynafs.cli.minio.importing.report import REPORT_FILE, Report  # noqa: PLC0415
         from dynafs.cli.minio.importing.state import read_state  # noqa: PLC0415
-        from dynafs.cli.minio.importing.survey import Survey  # noqa: PLC0415
+        from dynafs.cli.minio.importing.survey import Survey, open_volume  # noqa: PLC0415
         from dynafs.cli.minio.server.credentials import root_in  # noqa: PLC0415
         from dynafs.cli.minio.server.origins import carry_origins  # noqa: PLC0415
         from dynafs.cli.minio.server.translator import translate_import  # noqa: PLC0415
@@ -65,9 +62,11 @@ def import_volume(
         found, volume = translate_import(drives, to or [], os.environ)
         if dry_run:
             report = Report(out.say)
-            survey = Survey(volume.drives, root_in(found), report)
-            for _ in survey.objects():
+            survey = Survey(open_volume(volume.drives), root_in(found), report)
+            for _ in survey.findings():
                 pass
+            for line in survey.accounts.lines():
+                report.say(line)
             report.say(f"the volume has {survey.summary}; {volume.room(found).describe(survey)}")
             with _exiting_on_errors(EXIT_REFUSED):
                 report.check("the report above")
@@ -89,46 +88,24 @@ def import_volume(
 
 
 @connected_without_json
-def remove_volume(connection: Connection, context: typer.Context, yes: YesOption = False) -> None:
+def remove_volume(
+    connection: Connection,
+    context: typer.Context,
+    yes: YesOption = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only verify; remove nothing.")] = False,
+    keep_skipped: Annotated[
+        bool, typer.Option("--keep-skipped", help="Keep what the store lacks, and remove the rest.")
+    ] = False,
+) -> None:
     """Verify the import once more, and then permanently remove MinIO's files. After that, there is no way back.
 
-    Name the running store with --data. It refuses while anything was skipped.
+    Name the running store with --data. If MinIO's files have anything that the store lacks, it lists that, and exits
+    with 1 unless you choose to keep it. Run it again to resume.
     """
     with loading_modules():
-        from dynafs.cli.minio.importing.removal import Verification, begin_removal, remove_files  # noqa: PLC0415
-        from dynafs.cli.minio.importing.state import read_state, traces_in  # noqa: PLC0415
-        from dynafs.cli.minio.server.credentials import root_in  # noqa: PLC0415
-        from dynafs.cli.minio.server.old_volume import located  # noqa: PLC0415
-        from dynafs.cli.minio.server.translator import translate_root  # noqa: PLC0415
+        from dynafs.cli.minio.server.removing import RemovalOptions, remove  # noqa: PLC0415
 
     if (data := data_directory(context, os.environ)) is None:
         fail("name the store, as in: dynafs minio remove --data /data", EXIT_USAGE)
     with _exiting_on_errors(EXIT_REFUSED):
-        if (state := read_state([data])) is None:
-            fail(f"{data} was not imported from MinIO", EXIT_USAGE)
-        stores, state = located(data, state)
-        verification = None
-        if traces := traces_in(state.paths):
-            verification = Verification(state, root_in(translate_root(os.environ)))
-            connection.talk(verification.run)
-            _show(verification)
-        elif not state.removing:
-            out.say(f"{' '.join(state.drives)} has no volume of MinIO")
-            return
-        if not yes:
-            confirm(f"Permanently remove MinIO's files from {' '.join(state.drives)}?")
-        if traces_in(state.paths) != traces:
-            fail("MinIO is using the volume; stop it first", EXIT_REFUSED)
-        if verification is not None:
-            state = begin_removal(stores, state, verification.survey)
-        remove_files(stores, state)
-    out.say("MinIO's files are removed")
-
-
-def _show(verification: "Verification") -> None:
-    out.say(f"{counted(verification.equal_count, 'version')} verified")
-    if verification.absent_count:
-        absent = counted(verification.absent_count, "item")
-        out.warn(f"the store no longer has {absent}; clients may have deleted or replaced them:", word="note")
-        for subject in verification.absent:
-            out.say(f"  {subject}")
+        remove(connection, data, RemovalOptions(is_confirmed=yes, is_dry_run=dry_run, keeps_skipped=keep_skipped))

@@ -1,0 +1,85 @@
+"""The import and `dynafs minio remove`, with a real node in this process."""
+
+import msgspec
+import pytest
+
+from dynafs.cli.minio.importing import job
+from dynafs.cli.minio.importing.changes import survey_as_imported
+from dynafs.cli.minio.importing.job import ImportJob
+from dynafs.cli.minio.importing.ledger import LEDGER_FILE
+from dynafs.cli.minio.importing.report import REPORT_FILE, SKIP_VARIABLE
+from dynafs.cli.minio.importing.server_plan import Root
+from dynafs.cli.minio.importing.state import IMPORTER, ImportState, begin_state, read_state, write_state
+from dynafs.cli.minio.importing.survey import open_volume
+from dynafs.client import DynafsClient
+from dynafs.config.endpoint import ENDPOINT_FILE, MANAGED_FOLDER, Endpoint
+from dynafs.minio_volume.first_choice import FirstVolume
+from dynafs.minio_volume.volume import bucket_folders
+from tests.support.cli.in_process import dynafs
+
+
+class ImportedStore:
+    """The state of the import is in `folder`, beside the node's data directory."""
+
+    def __init__(self, cluster, folder):
+        self.services = cluster.nodes["n1"].services
+        self.url = cluster.url()
+        self.folder = folder
+
+    @property
+    def state(self):
+        return read_state([self.folder])
+
+    @property
+    def report(self):
+        return (self.folder / REPORT_FILE).read_text()
+
+    def client(self):
+        return DynafsClient(self.url, is_ring_aware=False)
+
+    def change_state(self, **changes):
+        write_state([self.folder], self.state, **changes)
+
+    async def run_job(self):
+        return await ImportJob(self.services, [self.folder], self.state, Root()).run()
+
+    async def take_over(self, drives, *, is_skipping=False):
+        """Import some drives; return whether that is complete."""
+        folders = sorted(set().union(*map(bucket_folders, drives)))
+        state = ImportState(phase="importing", importer=IMPORTER, drives=[*map(str, drives)], folders=folders)
+        begin_state([self.folder], state)
+        (self.folder / MANAGED_FOLDER / ENDPOINT_FILE).write_bytes(msgspec.json.encode(Endpoint(self.url)))
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv(SKIP_VARIABLE, str(is_skipping))
+            return await self.run_job()
+
+    async def take_over_as_1_1_0(self, drives, *, is_skipping=False):
+        """Import with that release's choice of versions. tests/suites/minio_import has the release itself."""
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(job, "open_volume", lambda paths, _: open_volume(paths, FirstVolume))
+            assert await self.take_over(drives, is_skipping=is_skipping)
+        self.change_state(importer=1, server=None)
+        survey = survey_as_imported(self.state, Root())
+        assert all(survey.findings())
+        self.change_state(fingerprint=survey.fingerprint.text)
+        (self.folder / LEDGER_FILE).unlink()
+
+    async def passes_check(self):
+        """Return whether a start serves that has found traces of MinIO."""
+        self.change_state(phase="checking", refusal=[])
+        has_passed = await self.run_job()
+        self.change_state(phase="complete")
+        return has_passed
+
+    async def remove(self, *flags, answer=None):
+        """Return the exit code and the output of the removal."""
+        flags = flags if answer else (*flags, "--yes")
+        code, out, err = await dynafs("minio", "remove", "--data", self.folder, *flags, data=answer)
+        return code, " ".join((out + err).split())
+
+
+@pytest.fixture
+async def store(make_cluster, tmp_path):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    return ImportedStore(cluster, tmp_path / "state")
