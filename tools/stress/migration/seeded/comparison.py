@@ -1,12 +1,13 @@
 """Compares the answers of dynafs with MinIO's, apart from what the manual lists and what the report has refused."""
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+import re
+from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from tools.stress.migration.seeded.permissions import ALLOW, COPY_TARGET, DENY, STRANGER
+from tools.stress.migration.seeded.permissions import DENY, STRANGER, action_of
 from tools.stress.migration.seeded.questions import SETTINGS, Answer, Question
-from tools.stress.migration.seeded.report import Refusal
+from tools.stress.migration.seeded.report import Report
 
 
 class Difference(NamedTuple):
@@ -22,16 +23,18 @@ class Difference(NamedTuple):
 
 
 class Comparison:
-    """Knows MinIO's answers, and the refusals of the import."""
+    """Knows MinIO's answers, and the import's report."""
 
-    def __init__(self, minios: Mapping[Question, list[Answer]], refusals: Sequence[Refusal]) -> None:
+    def __init__(self, minios: Mapping[Question, list[Answer]], report: Report) -> None:
         self._minios = minios
-        self._refusals = refusals
+        self._report = report
 
     def differences(self, ours: Mapping[Question, Answer]) -> list[Difference]:
         """Return the differences that nothing explains."""
         found = (one for question, answer in ours.items() for one in self._differences(question, answer))
-        return [one for one in found if not (self._is_refused(one) or self._is_listed(one))]
+        return [
+            one for one in found if not (self._is_refused(one) or self._is_listed(one) or self._is_restored(one, ours))
+        ]
 
     def _differences(self, question: Question, ours: Answer) -> Iterator[Difference]:
         # Of an object that one of them lacks, the status says all.
@@ -54,7 +57,7 @@ class Comparison:
     def _is_refused(self, difference: Difference) -> bool:
         """What the report names may be missing, but nothing may take its place."""
         question, field, _, ours = difference
-        named = {(one.subject, one.version_id) for one in self._refusals}
+        named = {(one.subject, one.version_id) for one in self._report.refusals}
         subjects = {subject for subject, _ in named}
         if question.kind in ("versions", "objects"):  # the other versions are also read one by one
             return f"{question.bucket}/{field}" in subjects
@@ -72,8 +75,7 @@ class Comparison:
         """Return whether reference/minio.md or reference/minio-import.md lists a difference."""
         question, field, minios, ours = difference
         if question.caller:
-            # "Bucket policies": a key may do what it could do without signing.
-            return ours == ALLOW and question.caller != STRANGER and self._is_possible(question)
+            return ours == DENY and self._is_narrowed(question)
         if question.kind in ("versions", "objects"):
             # MinIO serves an object that lies inside another, but does not list it. Its reads are compared.
             return minios == [None] and Question("object", question.bucket, field.rpartition("/")[0]) in self._minios
@@ -84,10 +86,28 @@ class Comparison:
         is_hidden = field == "x-amz-checksum-type" or (field.startswith("x-amz-checksum-") and "-" in (ours or ""))
         return is_hidden and minios == [None]
 
-    def _is_possible(self, question: Question) -> bool:
-        """Return whether MinIO allows each part of a request to its caller or to a stranger."""
-        parts = [question._replace(kind="GetObject"), COPY_TARGET] if question.kind == "CopyObject" else [question]
-        return all(
-            any({"permission": ALLOW} in self._minios[part._replace(caller=one)] for one in (question.caller, STRANGER))
-            for part in parts
-        )
+    def _is_narrowed(self, question: Question) -> bool:
+        """Return whether a note about the caller's policies names an action of a request."""
+        is_for_versions = bool(question.version_id) or question.kind == "ListObjectVersions"
+        for subject, _, text in self._report.notes:
+            if question.caller == STRANGER:
+                applies = subject == f"bucket {question.bucket}"
+            else:
+                applies = subject == f"key {question.caller}" or subject.startswith("policy ")
+            actions = {one.replace("Versions", "").replace("Version", "") for one in re.findall(r"s3:(\w+)", text)}
+            if applies and action_of(question) in actions and (is_for_versions or "for versions" not in text):
+                return True
+        return False
+
+    def _is_restored(self, difference: Difference, ours: Mapping[Question, Answer]) -> bool:
+        """MinIO damages a compressed object that is copied onto itself. Its ETag tells what it was."""
+        question, field, _, _ = difference
+        is_listing = question.kind in ("versions", "objects")
+        path = f"{question.bucket}/{field}" if is_listing else question.path
+        ids = {one.version_id or "null" for one in self._report.notes if one.subject == path and "itself" in one.text}
+        if is_listing or question.kind != "object":
+            return is_listing and bool(ids)
+        answer = ours[question]
+        is_intact = "-" in answer.get("etag", "") or answer.get("etag") == f'"{answer.get("md5")}"'
+        is_affected = field in ("status", "md5", "content-length", "first part")
+        return is_affected and is_intact and answer.get("version") in ids

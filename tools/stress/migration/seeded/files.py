@@ -5,7 +5,7 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from tools.stress.migration.seeded.report import Refusal
+from tools.stress.migration.seeded.report import Line
 
 STORE = ".dynafs"
 SYSTEM = ".minio.sys"
@@ -32,7 +32,7 @@ def changes(before: Files, after: Files, by: str) -> list[str]:
     return [f"{by} has changed {path}" for path in sorted(before | after) if before.get(path) != after.get(path)]
 
 
-def removal_problems(before: Files, after: Files, output: str, refusals: Sequence[Refusal]) -> list[str]:
+def removal_problems(before: Files, after: Files, output: str, refusals: Sequence[Line]) -> list[str]:
     """Return what is wrong with the files that a removal has left. output: what it has listed as kept."""
     left = {path: facts for path, facts in after.items() if facts[2]}
     problems = [f"the removal has changed {path}" for path in left if left[path] != before.get(path)]

@@ -13,8 +13,9 @@ STRANGER = "stranger"
 ALLOW, DENY = "allow", "deny"
 #: Every history writes these objects, and leaves them alone.
 PROBED = [f"{bucket}/{folder}probed" for bucket in BUCKETS for folder in FOLDERS]
-#: Where copies go.
-COPY_TARGET = Question("PutObject", BUCKETS[0], FOLDERS[0] + SCRATCH)
+_COPY_TARGET = f"{BUCKETS[0]}/{FOLDERS[0]}{SCRATCH}"
+#: Errors that only a caller with the permission gets.
+_AFTER_THE_CHECK = (b"NoSuchObjectLockConfiguration", b"SlowDownWrite")
 _UNKNOWN_ID = "11111111-1111-4111-8111-111111111111"
 
 
@@ -49,6 +50,19 @@ _RARE = {
     "GetObject with a Referer": Probe("GET", headers={"referer": "https://example.com/page"}),
     "GetObjectRetention": Probe("GET", {"retention": ""}),
 }
+_ACTIONS = {
+    "HeadBucket": "ListBucket",
+    "ListObjects": "ListBucket",
+    "ListObjectVersions": "ListBucket",
+    "ListMultipartUploads": "ListBucketMultipartUploads",
+    "GetObject with a Referer": "GetObject",
+    "CopyObject": "GetObject",
+}
+
+
+def action_of(question: Question) -> str:
+    """Return the action of a policy that a probe needs, without regard to versions."""
+    return _ACTIONS.get(question.kind, question.kind)
 
 
 def probes_for(callers: Iterable[str], root: Caller) -> list[Question]:
@@ -80,7 +94,7 @@ def permission(question: Question, caller: Caller) -> Answer:
     """Send a probe. A caller that is told that something is not there has been let in."""
     if question.kind == "CopyObject":
         origin = quote(question.path) + (question.version_id and f"?versionId={question.version_id}")
-        response = caller.send("PUT", COPY_TARGET.path, {}, {"x-amz-copy-source": origin})
+        response = caller.send("PUT", _COPY_TARGET, {}, {"x-amz-copy-source": origin})
     elif probe := _ON_FOLDERS.get(question.kind):
         response = caller.send(
             "GET", question.bucket, {**probe.query, **({"prefix": question.key} if question.key else {})}
@@ -88,6 +102,6 @@ def permission(question: Question, caller: Caller) -> Answer:
     else:
         probe = (_ON_BUCKETS | _READS | _WRITES | _RARE)[question.kind]
         response = caller.send(probe.method, question.path, {**probe.query, **question.version}, *probe[2:])
-    if response.is_ok or response.status in (404, 405) or b"NoSuchObjectLockConfiguration" in response.body:
+    if response.is_ok or response.status in (404, 405) or any(code in response.body for code in _AFTER_THE_CHECK):
         return {"permission": ALLOW}
     return {"permission": DENY if response.status == 403 else f"{response.status} {response.body[:200]!r}"}

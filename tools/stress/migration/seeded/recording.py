@@ -11,11 +11,14 @@ from tools.stress.migration.seeded.caller import Caller
 from tools.stress.migration.seeded.permissions import DENY, STRANGER, permission, probes_for
 from tools.stress.migration.seeded.plan import Plan
 from tools.stress.migration.seeded.questions import Answer, Question, answer_to, questions_about
+from tools.stress.migration.seeded.server_steps import DriveFails
 from tools.stress.migration.seeded.source import Pool, Programs, Source
 from tools.stress.migration.source import ROOT_PASSWORD, ROOT_USER
 
 #: How often MinIO is started to repeat the questions that dynafs answers differently, and how often it gets them then.
-RESTARTS, REPEATS = 3, 5
+#: Of two spellings of a header, it sends one in only an eighth of its responses.
+RESTARTS = 2
+REPEATS = 50
 
 
 class Record(msgspec.Struct):
@@ -63,16 +66,32 @@ class Recording:
         shutil.copytree(self.folder / "written", self.volume)
 
     def ask_again(self, questions: set[Question]) -> None:
-        """Add the other answers that MinIO has to some questions: they can depend on which drive is the quickest."""
+        """Add the other answers that MinIO has to some questions: they depend on which drive it happens to believe."""
+        record = self.record
+        root = {ROOT_USER: ROOT_PASSWORD}
+        known = dict(record.answers)
+
+        def add(found: Iterable[tuple[Question, Answer]]) -> None:
+            for question, answer in found:
+                known[question] += [answer] * (answer not in known[question])
+
+        reads = [one for one in questions if not one.caller]
         for _ in range(RESTARTS):
-            with self._minio(self.record.pools) as minio:
+            with self._minio(record.pools) as minio:
                 for _ in range(REPEATS):
-                    found = ask(minio.root.url, self.record.secrets, sorted(questions, key=lambda one: one.caller))
-                    for question, answers in self.record.answers:
-                        if question in found and found[question] not in answers:
-                            answers.append(found[question])
+                    add(ask(minio.root.url, root, reads).items())
+                add(ask(minio.root.url, record.secrets, questions.difference(reads)).items())
+        # MinIO can prefer a stale drive's tags, locks and listings every time, so it is also asked without that drive.
+        # An object that it lacks then proves nothing.
+        for failure in (step for step in self.plan.history if isinstance(step, DriveFails)):
+            with self._minio(record.pools) as minio:
+                failure.run(minio)
+                found = ask(minio.root.url, root, reads)
+            add((one, answer) for one, answer in found.items() if answer.get("status") == "200")
+            add((one, known[one][0] | found[one]) for one in reads if one.kind in ("versions", "objects"))
+            shutil.rmtree(self.folder / failure.drive)
         shutil.rmtree(self.volume)
-        self._save(self.record)
+        self._save(record)
 
     @contextmanager
     def _minio(self, pools: list[Pool]) -> Iterator[Source]:

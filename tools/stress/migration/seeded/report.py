@@ -3,20 +3,31 @@
 import re
 from typing import NamedTuple
 
-_REFUSAL = re.compile(r"^not imported: (.+?)(?: \(version ([^)]+)\))?: (.+)$", re.MULTILINE)
+_LINE = r"^{}: (.+?)(?: \(version ([^)]+)\))?: (.+)$"
 
 
-class Refusal(NamedTuple):
+class Line(NamedTuple):
     """subject: such as `BUCKET/KEY`, `bucket NAME` or `key ID`. version_id: empty if it names none."""
 
     subject: str
     version_id: str
-    reason: str
+    text: str
 
 
-def refusals_in(report: str) -> list[Refusal]:
-    """Return what was not imported."""
-    return [Refusal(*one) for one in _REFUSAL.findall(report)]
+class Report(NamedTuple):
+    """What was not imported, and what the operator should know."""
+
+    refusals: list[Line]
+    notes: list[Line]
+
+
+def parse_report(text: str) -> Report:
+    """Return the refusals and notes in a report."""
+
+    def lines(mark: str) -> list[Line]:
+        return [Line(*one) for one in re.findall(_LINE.format(mark), text, re.MULTILINE)]
+
+    return Report(lines("not imported"), lines("note"))
 
 
 def kind_of(reason: str) -> str:

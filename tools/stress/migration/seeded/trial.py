@@ -1,6 +1,7 @@
 """The side of dynafs: imports a recorded volume, compares, removes MinIO's files, and compares again."""
 
 import os
+import re
 import shutil
 import subprocess
 from contextlib import AbstractContextManager, ExitStack
@@ -8,12 +9,13 @@ from pathlib import Path
 
 import msgspec
 
+from tests.support.ports import free_port
 from tools.stress.migration.seeded.comparison import Comparison, Difference
 from tools.stress.migration.seeded.files import STORE, changes, files_in, removal_problems
 from tools.stress.migration.seeded.plan import IN_PLACE_DRIVES_MAX
 from tools.stress.migration.seeded.questions import Answer, Question
 from tools.stress.migration.seeded.recording import Recording, ask
-from tools.stress.migration.seeded.report import Refusal, kind_of, refusals_in
+from tools.stress.migration.seeded.report import Report, kind_of, parse_report
 from tools.stress.migration.servers import DYNAFS, ROOT, Server, ServerEnded, dynafs_on
 
 SKIP_VARIABLE = "DYNAFS_MINIO_SKIP_REFUSED"
@@ -43,7 +45,7 @@ class Trial:
         self._is_in_place = recording.plan.is_in_place and len(drives) <= IN_PLACE_DRIVES_MAX
         self._data = drives[0] if self._is_in_place else self._work / "store"
         self._variables = {"PYTHONPATH": str(code), "PYTHONSAFEPATH": "1"}
-        self._refusals: list[Refusal] = []
+        self._report = Report([], [])
         self._kinds: set[str] = set()
         #: by the stage after which they were given
         self._answers: dict[str, dict[Question, Answer]] = {}
@@ -69,7 +71,7 @@ class Trial:
 
     def _differences(self) -> dict[str, list[Difference]]:
         """Return each difference under the stage that has first shown it."""
-        comparison = Comparison(dict(self._recording.record.answers), self._refusals)
+        comparison = Comparison(dict(self._recording.record.answers), self._report)
         found: dict[str, list[Difference]] = {}
         for when, answers in self._answers.items():
             earlier = [one for listed in found.values() for one in listed]
@@ -86,13 +88,14 @@ class Trial:
             kept = ""
             if done.returncode == 1:
                 _check(changes(before, files_in(volume), "a refused removal"))
-                if not self._refusals:
-                    self._kinds.add(f"the removal: {kind_of(done.stdout.strip().splitlines()[-1])}")
+                if not self._report.refusals:
+                    kept_lines = re.findall(r"^kept: .+?: (.+)$", done.stdout, re.MULTILINE)
+                    self._kinds |= {f"the removal: {kind_of(one)}" for one in kept_lines or ["it has refused"]}
                 done = self._command("remove", "--data", str(self._data), "--yes", "--keep-skipped")
                 kept = done.stdout
             if done.returncode:
                 raise Failed(f"the removal has exited with {done.returncode}: {done.stdout[-1500:]}")
-            _check(removal_problems(before, files_in(volume), kept, self._refusals))
+            _check(removal_problems(before, files_in(volume), kept, self._report.refusals))
         with self._serving() as server:
             self._ask(server, "after the removal")
 
@@ -106,15 +109,20 @@ class Trial:
             self._variables[SKIP_VARIABLE] = "true"
             server = self._import_once(stack)
         report = (self._data / STORE if self._is_in_place else self._data) / "minio-import.txt"
-        self._refusals = refusals_in(report.read_text())
-        self._kinds |= {kind_of(one.reason) for one in self._refusals}
-        if bool(self._refusals) != (SKIP_VARIABLE in self._variables):
-            raise Failed(f"the report has {len(self._refusals)} refusals, which the first start has contradicted")
+        self._report = parse_report(report.read_text())
+        self._kinds |= {kind_of(one.text) for one in self._report.refusals}
+        if bool(self._report.refusals) != (SKIP_VARIABLE in self._variables):
+            raise Failed(
+                f"the report has {len(self._report.refusals)} refusals, which the first start has contradicted"
+            )
         return server
 
     def _import_once(self, stack: ExitStack) -> Server:
         if not self._is_in_place:
-            done = self._command("import", *self._words, "--to", str(self._data))
+            # Left to itself, it takes the first free ports, as does another import that starts at that moment.
+            ports = {"NODE": free_port(also=[100]), "HTTP": free_port(), "S3": free_port()}
+            addresses = {f"DYNAFS_{name}_LISTEN": f"127.0.0.1:{port}" for name, port in ports.items()}
+            done = self._command("import", *self._words, "--to", str(self._data), **addresses)
             if done.returncode:
                 raise ServerEnded(done.returncode, done.stdout)
         return stack.enter_context(self._serving())
@@ -123,11 +131,11 @@ class Trial:
         words = self._words if self._is_in_place else [str(self._data)]
         return dynafs_on(self._work, *words, is_awaited=True, **self._variables)
 
-    def _command(self, *words: str) -> subprocess.CompletedProcess[str]:
+    def _command(self, *words: str, **variables: str) -> subprocess.CompletedProcess[str]:
         environment = {"PATH": os.environ["PATH"], "HOME": str(self._work), "COLUMNS": "1000"}
         done = subprocess.run(
             [*DYNAFS, "minio", *words],
-            env=environment | ROOT | self._variables,
+            env=environment | ROOT | self._variables | variables,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
