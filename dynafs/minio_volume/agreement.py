@@ -114,23 +114,25 @@ def _identity(version: Marker) -> tuple[object, ...]:
 
 def _count_drives(write: Write, rivals: Sequence[Write], witnesses: Witnesses) -> None:
     """Give a write that too few drives have a doubt or an omission. rivals: all with its id in its set."""
-    if _is_readable(write, witnesses.size):
+    if is_readable(write, witnesses.size):
         return
     # Drives that only disagree with it are no evidence, unless they are enough to have another version with its id.
-    is_outvoted = any(_is_readable(one, witnesses.size) for one in rivals)
+    is_outvoted = any(is_readable(one, witnesses.size) for one in rivals)
     possible = set(witnesses.unsound).union(*(one.places for one in ([write] if is_outvoted else rivals)))
-    if len(possible) < _write_quorum(write.version, witnesses.size):
+    if len(possible) < write_quorum(write.version, witnesses.size):
         write.omission = Omission.STALE
     else:
         write.doubt = f"it may be lost: only {len(write.copies)} of its {witnesses.size} drives have it"
 
 
-def _is_readable(write: Write, set_size: int) -> bool:
+def is_readable(write: Write, set_size: int) -> bool:
+    """Return whether enough drives have a write for MinIO to serve it."""
     version = write.version
     return len(write.copies) >= (version.data_count if isinstance(version, Object) else (set_size + 1) // 2)
 
 
-def _write_quorum(version: Marker, set_size: int) -> int:
+def write_quorum(version: Marker, set_size: int) -> int:
+    """Return the number of drives that must have had a version before a client was told of its success."""
     if not isinstance(version, Object):
         return majority_of(set_size)
     return version.data_count + (version.data_count == version.parity_count)

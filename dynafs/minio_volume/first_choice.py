@@ -7,8 +7,8 @@ drives differed in any header or in the folder of the parts, and ordered those w
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from dynafs.minio_volume.agreement import Write, majority_of
-from dynafs.minio_volume.drives import FS
+from dynafs.minio_volume.agreement import Write, is_readable, majority_of, write_quorum
+from dynafs.minio_volume.drives import FS, Layout
 from dynafs.minio_volume.fs_tree import FsTree, Metadata, Part
 from dynafs.minio_volume.model import Entry, StoredVersion, Unreadable
 from dynafs.minio_volume.volume import Volume
@@ -21,10 +21,9 @@ from dynafs.minio_volume.xl_versions import plain_sizes, stored_version
 class FirstVolume(Volume):
     """A volume as release 1.1.0 has read it. Its walks account for nothing."""
 
-    def __init__(self, drives: Sequence[Path]) -> None:
-        super().__init__(drives)
-        self.layout = layout = self.layout._replace(healing=frozenset())
-        self._tree = _FirstFsTree(layout.sets[0][0] or Path()) if layout.name == FS else _FirstXlTree(layout.sets)
+    def _opened(self, layout: Layout) -> tuple[Layout, FsTree | XlTree]:
+        tree = _FirstFsTree(layout.sets[0][0] or Path()) if layout.name == FS else _FirstXlTree(layout.sets)
+        return layout._replace(healing=frozenset()), tree
 
 
 class _FirstFsTree(FsTree):
@@ -73,12 +72,10 @@ class _FirstXlTree(XlTree):
 
     def _counts(self, write: Write, folder: Folder) -> bool:
         set_size = self._sets[write.set_number].size
-        to_read, to_write = (set_size + 1) // 2, majority_of(set_size)
-        if isinstance(version := write.version, Object):
-            to_read, to_write = version.data_count, version.data_count + (version.data_count == version.parity_count)
-        if len(write.copies) < to_read:
+        if not is_readable(write, set_size):
             write.doubt = "it may be lost"
-        return not write.doubt or len(write.copies) + self._absent_count(folder, write.set_number) >= to_write
+        possible_count = len(write.copies) + self._absent_count(folder, write.set_number)
+        return not write.doubt or possible_count >= write_quorum(write.version, set_size)
 
     def _version(self, write: Write, folder: Folder) -> StoredVersion:
         found = stored_version(write, folder, self._sets[write.set_number].size)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from dynafs.minio_volume.agreement import majority_of
 from dynafs.minio_volume.contents import read_whole
-from dynafs.minio_volume.drives import FORMAT_FILE, FS, ErasureSet, layout_of
+from dynafs.minio_volume.drives import FORMAT_FILE, FS, ErasureSet, Layout, layout_of
 from dynafs.minio_volume.fs_tree import FsTree
 from dynafs.minio_volume.model import SYSTEM, Entry, Stray, Unreadable, reason_of
 from dynafs.minio_volume.pools import GivenPool, ListedPool, missing_pools, pools_in
@@ -26,10 +26,12 @@ class Volume:
     def __init__(self, drives: Sequence[Path]) -> None:
         """Raise Unreadable if no drive is usable, or if they do not belong together."""
         try:
-            self.layout = layout = layout_of(drives)
+            self.layout, self._tree = self._opened(layout_of(drives))
         except OSError as error:
             raise Unreadable(reason_of(error)) from None
-        self._tree = FsTree(layout.sets[0][0] or Path()) if layout.name == FS else XlTree(layout.sets, layout.healing)
+
+    def _opened(self, layout: Layout) -> tuple[Layout, FsTree | XlTree]:
+        return layout, FsTree(layout.sets[0][0] or Path()) if layout.name == FS else XlTree(layout.sets, layout.healing)
 
     def gaps(self) -> Iterator[str]:
         """Yield why whole objects or settings could be missing without a trace."""

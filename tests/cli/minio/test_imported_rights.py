@@ -35,6 +35,9 @@ def allows(key, request, address="10.0.0.1"):
         ([statement("Allow", "Put*"), statement("Allow", condition=LDAP)], "PutObject a/x", "GetObject a/x", True),
         ([statement("Allow", "*", "*-logs/*")], "GetObject a-logs/x", "GetObject b/x-logs", True),
         ([ALL, statement("Deny", "GetObject", "a/*")], "GetObjectVersion b/x", "GetObjectVersion a/x", False),
+        ([ALL, statement("Deny", "ListBucket", "a")], "ListBucketVersions b", "ListBucketVersions a", True),
+        ([ALL, statement("Deny", "List*", "a")], "ListBucketVersions b", "ListBucketVersions a", False),
+        ([ALL, statement("Deny", "DeleteObjectVersion", "a/*")], "DeleteObject a/x", "DeleteObjectVersion a/x", True),
         ([ALL, statement("Deny", "GetObjectVersion", "a/*")], "GetObject b/x", "GetObject a/x", False),
         ([ALL, statement("Deny", "GetObject", "a/*")], "GetObjectAttributes b/x", "GetObjectAttributes a/x", False),
         (

@@ -34,17 +34,6 @@ _WITHHELD = frozenset(
         "s3:PutObjectRetention",
     }
 )
-#: MinIO lists versions if one of the first two is allowed, and ignores a Deny of the others for strangers.
-_DENIED_MORE = frozenset(
-    {
-        "s3:ListBucket",
-        "s3:ListBucketVersions",
-        "s3:DeleteObjectVersion",
-        "s3:GetObjectVersionTagging",
-        "s3:PutObjectVersionTagging",
-        "s3:DeleteObjectVersionTagging",
-    }
-)
 #: A stranger's name is empty, and these patterns match it.
 _ANYONE = re.compile(r"\**|\?\**")
 
@@ -114,10 +103,7 @@ def _names_strangers(one: BucketStatement) -> bool:
 
 def _actions(given: MinioStatement, note: Note) -> Patterns:
     if given.effect == "Deny":
-        names = expanded(actions_of(given, note))
-        if more := _DENIED_MORE & expanded(texts_of(given.action)):
-            note(f"its Deny of {', '.join(sorted(more))} also stops requests for versions that MinIO may have allowed")
-        return names
+        return expanded(actions_of(given, note))
     if given.action:
         named = set(_in_exact_case(texts_of(given.action), note))
         if "s3:GetObjectVersion" in named and "s3:GetObject" not in named:

@@ -34,6 +34,9 @@ _CHECKED_AS: Mapping[str, str] = {
 #: {action: one that MinIO checks besides}
 _ALSO_CHECKED = dict.fromkeys(("s3:GetObjectAttributes", "s3:GetObjectVersionAttributes"), "s3:GetObject")
 _NEEDED = {**_CHECKED_AS, **_ALSO_CHECKED}
+#: {action: another that suffices in MinIO for the same request, although the first is denied}
+_BYPASSED_BY = {one: other for one, other in _CHECKED_AS.items() if "Version" in one and one != "s3:GetObjectVersion"}
+_BYPASSED_BY["s3:ListBucket"] = "s3:ListBucketVersions"
 #: Only a Deny of these has an effect, and it needs no resource.
 _SESSIONS = frozenset({"sts:AssumeRole", "sts:*"})
 _VARIABLE = re.compile(r"\$\{[^${}]*\}")
@@ -74,6 +77,9 @@ def actions_of(given: MinioStatement, note: Note) -> Patterns:
     if dropped := [one for one in named if one not in kept | _SESSIONS]:
         note(f"left out, as dynafs has no such actions: {', '.join(dropped)}")
     names = expanded(kept)
+    more = [one for one, other in _BYPASSED_BY.items() if one in names and other not in names]
+    if more and given.effect == "Deny":
+        note(f"its Deny of {', '.join(sorted(more))} also stops requests for versions that MinIO may have allowed")
     implied = _CHECKED_AS if given.effect == "Allow" else _NEEDED
     kept |= {one for one, other in implied.items() if other in names} - names
     if given.not_action:
