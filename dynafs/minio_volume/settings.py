@@ -6,7 +6,9 @@ from functools import cache, partial
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
+from dynafs.minio_volume.first_choice import FirstVolume
 from dynafs.minio_volume.model import Unreadable
 from dynafs.minio_volume.sealing import derive_key, looks_sealed, unseal
 from dynafs.minio_volume.volume import HEADER_SIZE_BYTES, Volume
@@ -15,10 +17,27 @@ _TIME = struct.Struct(">qi")
 #: Each file has its own salt, and one start reads the files several times.
 _remembered_key = cache(derive_key)
 _ROOT_VARIABLES = "MINIO_ROOT_USER and MINIO_ROOT_PASSWORD (or MINIO_ACCESS_KEY and MINIO_SECRET_KEY)"
+#: {field: the file that had it in old releases}. Stores keep fingerprints of the documents in this order.
+_DOCUMENTS = {
+    "policy": "policy.json",
+    "quota": "quota.json",
+    "versioning": "",
+    "object_lock": "object-lock.xml",
+    "lifecycle": "lifecycle.xml",
+    "tagging": "tagging.xml",
+    "encryption": "bucket-encryption.xml",
+    "notification": "notification.xml",
+    "replication": "replication.xml",
+}
+_LOCK_FLAG_FILE = "object-lock-enabled.json"
 
 
 class BucketSettings(msgspec.Struct):
-    """The documents of a bucket, which are empty or None if they are not set."""
+    """The documents of a bucket, which are empty or None if they are not set.
+
+    has_lock_flag: how old releases have stored that it was created with Object Lock.
+    unknown: the names of further documents, such as those of a fork.
+    """
 
     created: msgspec.msgpack.Ext | None = msgspec.field(name="Created", default=None)
     policy: bytes | None = msgspec.field(name="PolicyConfigJSON", default=None)
@@ -30,6 +49,13 @@ class BucketSettings(msgspec.Struct):
     encryption: bytes | None = msgspec.field(name="EncryptionConfigXML", default=None)
     notification: bytes | None = msgspec.field(name="NotificationConfigXML", default=None)
     replication: bytes | None = msgspec.field(name="ReplicationConfigXML", default=None)
+    has_lock_flag: bool = msgspec.field(name="LockEnabled", default=False)
+    unknown: tuple[str, ...] = ()
+
+    @property
+    def documents(self) -> list[bytes]:
+        """The known documents that are set."""
+        return [one for field in _DOCUMENTS if (one := getattr(self, field))]
 
     @property
     def created_ms(self) -> int:
@@ -42,13 +68,35 @@ class BucketSettings(msgspec.Struct):
 
 def bucket_settings(volume: Volume, bucket: str) -> BucketSettings:
     """Return the settings of a bucket. Raises Unreadable."""
-    name = f"buckets/{bucket}/.metadata.bin"
-    if (data := volume.system_file(name)) is None:
-        return BucketSettings(policy=volume.system_file(f"buckets/{bucket}/policy.json"))
+    folder = f"buckets/{bucket}"
+    data = volume.system_file(f"{folder}/.metadata.bin")
+    settings = BucketSettings() if data is None else _decoded(data, folder)
+    if isinstance(volume, FirstVolume):  # release 1.1.0 has read only one of the old files
+        policy = volume.system_file(f"{folder}/policy.json") if data is None else settings.policy
+        return replace(settings, policy=policy, has_lock_flag=False)
+    return settings if settings.created_ms else _with_old_files(settings, volume, folder)
+
+
+def _decoded(data: bytes, folder: str) -> BucketSettings:
     try:
-        return msgspec.msgpack.decode(data[HEADER_SIZE_BYTES:], type=BucketSettings)
+        settings = msgspec.msgpack.decode(data[HEADER_SIZE_BYTES:], type=BucketSettings)
+        fields = msgspec.msgpack.decode(data[HEADER_SIZE_BYTES:], type=dict[str, Any])
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
-        raise Unreadable(f".minio.sys/{name} is damaged: {error}") from None
+        raise Unreadable(f".minio.sys/{folder}/.metadata.bin is damaged: {error}") from None
+    # The targets belong to the replication rules.
+    known = (*BucketSettings.__struct_encode_fields__, "BucketTargetsConfigJSON", "BucketTargetsConfigMetaJSON")
+    documents = [name for name, value in fields.items() if value and isinstance(value, bytes)]
+    return replace(settings, unknown=tuple(name for name in documents if name not in known))
+
+
+def _with_old_files(settings: BucketSettings, volume: Volume, folder: str) -> BucketSettings:
+    """MinIO takes these files in as long as a bucket has no date."""
+    found = {field: volume.system_file(f"{folder}/{name}") for field, name in _DOCUMENTS.items() if name}
+    flags = plain_document(volume.system_file(f"{folder}/{_LOCK_FLAG_FILE}") or b"{}")
+    if flags is None:
+        raise Unreadable(f".minio.sys/{folder}/{_LOCK_FLAG_FILE} is damaged")
+    documents = {field: one for field, one in found.items() if one}
+    return replace(settings, has_lock_flag=settings.has_lock_flag or any(flags.values()), **documents)
 
 
 def plain_document(data: bytes) -> dict[str, Any] | None:

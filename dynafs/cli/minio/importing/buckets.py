@@ -26,6 +26,7 @@ Note = Callable[[str], None]
 #: Fields of a `BucketSpec`.
 Fields = dict[str, Any]
 _TRANSITIONS = ("Transition", "NoncurrentVersionTransition")
+_LOCKED: Fields = {"versioning": VersioningMode.ENABLED, "object_lock": True}
 
 
 class BucketPlan(NamedTuple):
@@ -79,12 +80,17 @@ def plan_bucket(name: str, settings: BucketSettings, report: Report) -> BucketPl
             fields |= translate(document, note) if document else {}
         except (DynafsError, msgspec.DecodeError, UnicodeError) as error:
             report.refuse(subject, f"its {what}: {error}")
+    if settings.has_lock_flag and not settings.object_lock:
+        note("an old release of MinIO has created it with Object Lock, so it gets that, and versioning")
+        fields |= _LOCKED
     if settings.encryption:
         report.refuse(subject, "its default encryption; dynafs has no KMS, but `dynafs encryption on`")
     if b"<Event>" in (settings.notification or b""):
         note("its event rules are not carried; define a webhook with `dynafs target set`, and use `dynafs notify`")
     if settings.replication:
         note("its replication rules are not carried; use `dynafs mirror`")
+    for unknown in settings.unknown:
+        note(f"dynafs does not know its setting {unknown}, and does not carry it; check whether it limits access")
     return BucketPlan(BucketSpec(**fields), settings.created_ms)
 
 
@@ -99,7 +105,7 @@ def _versioning(document: bytes, note: Note) -> Fields:
 def _object_lock(document: bytes, _: Note) -> Fields:
     if (default := default_retention_in(parse(document))) is not None:
         default.check()
-    return {"versioning": VersioningMode.ENABLED, "object_lock": True, "default_retention": default}
+    return {**_LOCKED, "default_retention": default}
 
 
 def _policy(bucket: str, document: bytes, note: Note) -> Fields:

@@ -18,7 +18,7 @@ from dynafs.errors.counts import counted
 from dynafs.minio_volume import Entry, StoredVersion, Stray, Unreadable, Volume
 from dynafs.minio_volume.model import NULL_ID
 from dynafs.minio_volume.plain_walk import files_below
-from dynafs.minio_volume.settings import BucketSettings, bucket_settings
+from dynafs.minio_volume.settings import bucket_settings
 from dynafs.minio_volume.volume import bucket_folders
 
 _ALWAYS_NOTED = {
@@ -127,7 +127,7 @@ class Survey:
             self._report.refuse(f"the settings of bucket {name}", str(error))
             return UNKNOWN_BUCKET
         # A bucket without settings counts only with its objects: MinIO takes any folder for one.
-        if documents := [one for field in BucketSettings.__struct_fields__[1:] if (one := getattr(settings, field))]:
+        if documents := settings.documents:
             self.fingerprint.add(name, [*map(comparable, documents)])
         return plan_bucket(name, settings, self._report)
 
