@@ -12,6 +12,7 @@ import msgspec
 from dynafs.minio_volume.highway_hash import highway_hash
 from dynafs.minio_volume.packed import Cursor
 from dynafs.minio_volume.reed_solomon import shard_from
+from dynafs.minio_volume.xl_tree import XlTree
 
 if sys.version_info >= (3, 14):
     from compression import zstd
@@ -25,6 +26,12 @@ COMPRESSED = {"X-Minio-Internal-compression": b"klauspost/compress/s2"}
 VERSIONING = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 LOCKING = b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>"
 pack = msgspec.msgpack.encode
+
+
+def overlook_version(monkeypatch, version_id):
+    """Give the reader a fault: it drops a version without a word."""
+    versions = XlTree._versions
+    monkeypatch.setattr(XlTree, "_versions", lambda *words: [one for one in versions(*words) if one.id != version_id])
 
 
 def md5(data):

@@ -2,6 +2,7 @@
 
 import runpy
 from base64 import b64encode
+from unittest.mock import Mock
 
 import pytest
 
@@ -25,10 +26,12 @@ def test_crcs_are_combined_without_the_extra(algorithm, rng, monkeypatch):
     assert joined_checksum(algorithm, digests, [len(one) for one in parts], "FULL_OBJECT") == whole
 
 
-@pytest.mark.parametrize(("machine", "library"), [("x86_64", "zlib"), ("aarch64", "awscrt.checksums")])
-def test_crc32_comes_from_the_library_that_is_faster_on_the_processor(monkeypatch, machine, library):
-    pytest.importorskip("awscrt")
+@pytest.mark.parametrize(("machine", "uses_awscrt"), [("x86_64", False), ("aarch64", True)])
+def test_crc32_comes_from_the_library_that_is_faster_on_the_processor(monkeypatch, machine, uses_awscrt):
+    library = pytest.importorskip("awscrt.checksums")
+    watched = Mock(wraps=library.crc32)
+    monkeypatch.setattr(library, "crc32", watched)
     monkeypatch.setattr("platform.machine", lambda: machine)
     checksum = runpy.run_path(checksums.__file__)["new_checksum"]("crc32")
     checksum.update(b"123456789")
-    assert (checksum._function.__module__, checksum.digest().hex()) == (library, "cbf43926")
+    assert (watched.called, checksum.digest().hex()) == (uses_awscrt, "cbf43926")

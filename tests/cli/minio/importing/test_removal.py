@@ -21,7 +21,18 @@ from dynafs.minio_volume import Volume
 from dynafs.minio_volume.xl_tree import XlTree
 from dynafs.objects.gateway import import_check
 from tests.support.imported_stores import store
-from tests.support.xl_volumes import LOCKING, TIME_S, VERSIONING, A, B, C, XlVolume, files_in_buckets, md5
+from tests.support.xl_volumes import (
+    LOCKING,
+    TIME_S,
+    VERSIONING,
+    A,
+    B,
+    C,
+    XlVolume,
+    files_in_buckets,
+    md5,
+    overlook_version,
+)
 from tools.stress.migration.old_formats import CONTAINERS, FsVolume, rewrite_containers
 
 __all__ = ["store"]
@@ -346,10 +357,7 @@ class TestPlainWalk:
     @pytest.mark.parametrize("minor", [3, *CONTAINERS])
     @pytest.mark.parametrize("overlooked", [A, C])
     async def test_version_that_the_reader_overlooks_stops_it(self, store, volume, monkeypatch, minor, overlooked):
-        versions = XlTree._versions
-        monkeypatch.setattr(
-            XlTree, "_versions", lambda *words: [one for one in versions(*words) if one.id != overlooked]
-        )
+        overlook_version(monkeypatch, overlooked)
         for drive in volume.drives if minor in CONTAINERS else ():
             rewrite_containers(drive, minor)
         await store.take_over(volume.drives)

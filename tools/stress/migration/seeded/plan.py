@@ -39,9 +39,16 @@ class Layout(NamedTuple):
 
 
 _LAYOUTS = {
-    Layout(1, 1, 0): 5, Layout(2, 2, 1): 1, Layout(3, 3, 1): 1, Layout(4, 4, 2): 3, Layout(4, 4, 1): 1,
-    Layout(6, 6, 3): 1, Layout(6, 3, 1): 1, Layout(8, 4, 2): 1, Layout(12, 12, 4): 3,
-}  # fmt: skip
+    Layout(1, 1, 0): 5,
+    Layout(2, 2, 1): 1,
+    Layout(3, 3, 1): 1,
+    Layout(4, 4, 2): 3,
+    Layout(4, 4, 1): 1,
+    Layout(6, 6, 3): 1,
+    Layout(6, 3, 1): 1,
+    Layout(8, 4, 2): 1,
+    Layout(12, 12, 4): 3,
+}
 
 
 class Plan(NamedTuple):

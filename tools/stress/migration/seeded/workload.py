@@ -73,10 +73,20 @@ class Workload:
         self._optional = {name: one for name, one in _HEADERS.items() if has_classes or "class" not in name}
         self._written = [f"{bucket}/{KEYS[0]}" for bucket in BUCKETS]
         weights: dict[Callable[[], list[Step]], float] = {
-            self._put: 12, self._put_in_parts: 3, self._copy: 4, self._copy_onto_itself: 2, self._delete: 5,
-            self._delete_many: 1, self._unpack: 1, self._replicate: 1, self._tag: 4, self._lock: 3,
-            self._switch_versioning: 1.5, self._configure: 1, self._drop_bucket: 0.3,
-        }  # fmt: skip
+            self._put: 12,
+            self._put_in_parts: 3,
+            self._copy: 4,
+            self._copy_onto_itself: 2,
+            self._delete: 5,
+            self._delete_many: 1,
+            self._unpack: 1,
+            self._replicate: 1,
+            self._tag: 4,
+            self._lock: 3,
+            self._switch_versioning: 1.5,
+            self._configure: 1,
+            self._drop_bucket: 0.3,
+        }
         # A history that lacks some kinds of steps goes deeper into the others.
         self._weights = {kind: weight * rng.choice((0.2, 1, 1, 2)) for kind, weight in weights.items()}
 
