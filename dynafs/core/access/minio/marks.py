@@ -88,7 +88,12 @@ def may_allow_more_than_minio(policy: Policy, bucket: str) -> bool:
     opening = [one for one in policy.statements if not one.is_deny and "*" in one.principals]
     allowed = {action for one in opening for action in one.actions}
     for one in opening:
-        if one.conditions or one.index not in theirs or one.actions - theirs[one.index].actions:
+        if (
+            one.conditions
+            or one.excludes_resources
+            or one.index not in theirs
+            or one.actions - theirs[one.index].actions
+        ):
             return True
     denies = [(one, theirs[one.index]) for one in policy.statements if one.is_deny and one.index in theirs]
     return any(allowed & (other.actions if one.conditions else other.actions - one.actions) for one, other in denies)

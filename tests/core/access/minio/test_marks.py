@@ -191,3 +191,8 @@ def test_upgrade_widens_nothing_and_finds_every_exposed_bucket():
             assert may_allow_more_than_minio(parse_policy(text, "demo"), "demo"), text
     assert exposed > 5
     assert not may_allow_more_than_minio(parse_policy(policy(allow_get(), LIST), "demo"), "demo")
+
+
+def test_exception_that_minio_also_applies_to_a_folder_counts_as_exposed():
+    allow = {"Effect": "Allow", "Principal": "*", "Action": "s3:PutObject", "NotResource": f"{ARN}B/private"}
+    assert may_allow_more_than_minio(parse_policy(policy(allow), "demo"), "demo")
