@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 
 from dynafs.api.policies import PolicyProblem
-from dynafs.core.access.policy import parse_policy
+from dynafs.core.access.minio.marks import UNMARKED, Mark, parse_bucket_policy
 from dynafs.core.access.policy.key_policies import key_policy_text
 from dynafs.errors import PolicyInvalid
 
@@ -15,19 +15,25 @@ _decoder = json.JSONDecoder()
 
 
 def problems_of(
-    text: str, bucket: str | None, *, is_stored: bool = False, key_names: Collection[str] | None = None
+    text: str,
+    bucket: str | None,
+    *,
+    is_stored: bool = False,
+    key_names: Collection[str] | None = None,
+    mark: Mark = UNMARKED,
 ) -> list[PolicyProblem]:
     """Return why a policy would be refused.
 
     bucket: the bucket that the policy is meant for, or None for a key's policy.
     is_stored: see `parse_policy`.
     key_names: see `key_policy_text`.
+    mark: that of the bucket.
     """
     try:
         if bucket is None:
             key_policy_text(text, key_names)
         else:
-            parse_policy(text, bucket, is_stored=is_stored)
+            parse_bucket_policy(text, bucket, mark, is_stored=is_stored)
     except PolicyInvalid as error:
         line, column = (error.line, error.column) if error.line else _position(text, error.at)
         return [PolicyProblem(error.reason, tuple(error.at), line, column)]

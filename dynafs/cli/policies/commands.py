@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from dynafs.api.policies import PolicyProblems, PolicyText
+from dynafs.api.policies import PolicyProblem, PolicyProblems, PolicyText
 from dynafs.api.policy_problems import problems_of
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.history.lock_admins import warn_of_bucket_policy, warn_of_given
@@ -22,7 +22,7 @@ from dynafs.cli.terminal import err, out, print_json, print_text
 from dynafs.client import DynafsClient
 from dynafs.config.user_files import user_path
 from dynafs.core.access import AccessKey
-from dynafs.core.access.policy import parse_policy
+from dynafs.core.access.minio.marks import UNMARKED, Mark, parse_bucket_policy
 from dynafs.core.access.policy.key_policies import key_policy_text
 from dynafs.core.access.policy.visitors import opens_files
 from dynafs.errors import DynafsError, RequestInvalid
@@ -45,14 +45,29 @@ def show_of_bucket(connection: Connection, bucket: BucketArgument) -> None:
 @connected
 def set_of_bucket(connection: Connection, bucket: BucketArgument, file: FileArgument) -> None:
     """Replace a bucket's policy."""
-    # Only the node knows whether the bucket has this policy already.
-    text = _valid(_read(file), bucket, as_json=connection.as_json, is_stored=True)
+    given = _read(file)
+    text = given.text
+    mark = UNMARKED
+    # Only the node knows whether the bucket has this policy already, and whether it follows MinIO's rules.
+    if problems := problems_of(text, bucket, is_stored=True):
+        mark = Mark("minio", text)
+        if not problems_of(text, bucket, mark=mark):
+            problems = connection.talk(lambda client: _problems_at_node(client, text, bucket, problems))
+    _refuse_any(given, problems, as_json=connection.as_json)
     connection.talk(lambda client: client.set_bucket_policy(bucket, text))
     _show_change(bucket, text, as_json=connection.as_json)
-    policy = parse_policy(text, bucket, is_stored=True)
+    policy = parse_bucket_policy(text, bucket, mark, is_stored=True)
     connection.talk(lambda client: warn_of_bucket_policy(client, bucket, policy))
     if opens_files(bucket, policy):
         warn_of_ignored_acls(connection, bucket)
+
+
+async def _problems_at_node(
+    client: DynafsClient, text: str, bucket: str, own: list[PolicyProblem]
+) -> list[PolicyProblem]:
+    with suppress(DynafsError, OSError):  # without an answer, the mistake in the file is the more useful error
+        return await client.validate_policy(text, bucket)
+    return own
 
 
 @bucket_policy_app.command("validate")
@@ -124,24 +139,18 @@ def _read(name: str) -> PolicyFile:
         fail(message_of(error), EXIT_USAGE)
 
 
-def _valid(
-    file: PolicyFile,
-    bucket: str | None,
-    *,
-    as_json: bool,
-    is_stored: bool = False,
-    key_names: Collection[str] | None = None,
-) -> str:
-    """Return the text of the policy in a file, or exit if it is invalid.
+def _valid(file: PolicyFile, bucket: str | None, *, as_json: bool, key_names: Collection[str] | None = None) -> str:
+    """Return the text of the policy in a file, or exit if it is invalid. key_names: passed on to `problems_of`."""
+    _refuse_any(file, problems_of(file.text, bucket, key_names=key_names), as_json=as_json)
+    return file.text
 
-    is_stored, key_names: passed on to `problems_of`.
-    """
-    if problems := problems_of(file.text, bucket, is_stored=is_stored, key_names=key_names):
+
+def _refuse_any(file: PolicyFile, problems: list[PolicyProblem], *, as_json: bool) -> None:
+    if problems:
         message = file.describe(problems[0])
         if as_json:
             print_json({"error": {"code": RequestInvalid.code, "message": message, "problems": problems}})
         fail(message, EXIT_USAGE)
-    return file.text
 
 
 def _show(holder: str, text: str, *, as_json: bool) -> None:

@@ -127,3 +127,28 @@ async def test_marks_wait_for_the_last_older_node_and_the_status_names_the_expos
         await client.apply_spec(Spec({"leaky": BucketSpec(policy_rules="amazon")}))
         await older_import.follow_older_import(tmp_path, services)
         assert await marks() == {"plain": "both"}
+
+
+async def test_command_and_editor_validate_a_policy_by_the_rules_of_its_bucket(node, client, tmp_path):
+    file = tmp_path / "policy.json"
+    file.write_text(TEXT)
+    await client.remove_bucket_policy("demo")
+    assert await client.validate_policy(TEXT, "demo") == []
+    await run(node, f"policy set demo {file}")
+    assert await client.bucket_policy("demo") == TEXT
+
+    # The problem that is named is the one that counts in this bucket.
+    file.write_text(policy(statement("Allow", "OnlyInMinio"), statement("Deny", "Misspelled")))
+    assert "policy.json:1:" in (output := await run(node, f"policy set demo {file}", code=2))
+    assert "Misspelled" in output
+    with pytest.raises(ServerRefused, match="Misspelled") as refused:
+        await client.set_bucket_policy("demo", file.read_text())
+    assert refused.value.evidence["problems"][0]["line"] == 1
+
+    await client.make_bucket("other")
+    file.write_text(policy(statement("Allow", "OnlyInMinio"), bucket="other"))
+    assert "OnlyInMinio" in await run(node, f"policy set other {file}", code=2)
+    # An answer must not tell other keys what MinIO had stored.
+    made = await client.make_key("app", grants={"demo": ("read",)})
+    async with DynafsClient(node.url(), f"{made.key.id}.{made.secret}") as reader:
+        assert await reader.validate_policy(TEXT, "demo")

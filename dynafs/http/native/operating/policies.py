@@ -7,7 +7,8 @@ from aiohttp import web
 
 from dynafs.api.policies import AccessQuestion, PathAccess, PolicyDraft, PolicyProblems, PolicyText
 from dynafs.api.policy_problems import problems_of
-from dynafs.core.access import ANONYMOUS_ID, AccessKey
+from dynafs.core.access import ANONYMOUS_ID, AccessKey, Action
+from dynafs.core.access.minio.marks import UNMARKED, Mark
 from dynafs.core.access.policy.key_policies import key_policy_text
 from dynafs.core.access.policy.visitors import opens_files
 from dynafs.core.files.name import check_bucket
@@ -30,6 +31,7 @@ class PolicyRoutes:
     def __init__(self, services: Services) -> None:
         self._keys = services.access_keys
         self._policies = services.bucket_policies
+        self._authorizer = services.authorizer
         self._file_acls = services.file_acls
 
     async def show_of_bucket(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
@@ -42,8 +44,7 @@ class PolicyRoutes:
         try:
             policy = await self._policies.replace(call.target, text, write_condition_of(call.request.headers))
         except PolicyInvalid:
-            if (await self._policies.mark(call.target)).rules != "minio":
-                _valid(text, call.target)  # adds the line and the column
+            _valid(text, call.target, mark=await self._policies.mark(call.target))  # adds the line and the column
             raise
         if opens_files(call.target, policy):
             await self._file_acls.warn_if_off(call.target)
@@ -75,7 +76,14 @@ class PolicyRoutes:
         """List the problems of a policy."""
         call.request.details = None  # an editor's drafts would crowd changes out of the audit log
         bucket = check_bucket(call.body.bucket) if call.body.bucket else None
-        return json_response(PolicyProblems(problems_of(call.body.policy, bucket)))
+        mark = await self._policies.mark(bucket) if bucket else UNMARKED
+        if bucket and mark != UNMARKED:
+            # Under a mark, the answer depends on the policy that MinIO had stored, which not every key may know.
+            decision = await self._authorizer.decide(
+                call.caller.key, Action.PUT_POLICY, bucket, None, call.access.context
+            )
+            mark = mark if decision.is_allowed else UNMARKED
+        return json_response(PolicyProblems(problems_of(call.body.policy, bucket, mark=mark)))
 
     async def _change_key(self, request: Request, key_id: str, text: str) -> None:
         only_if = write_condition_of(request.headers)
@@ -126,9 +134,9 @@ class CheckRoutes:
         return ROOT_KEY if key_id == ROOT_KEY.id else await self._services.access_keys.show(key_id)
 
 
-def _valid(text: str, bucket: str | None, key_names: Collection[str] | None = None) -> str:
+def _valid(text: str, bucket: str | None, key_names: Collection[str] | None = None, mark: Mark = UNMARKED) -> str:
     """Return a policy without a byte order mark. Raises PolicyInvalid with `problems` as evidence."""
-    if problems := problems_of(text, bucket, key_names=key_names):
+    if problems := problems_of(text, bucket, key_names=key_names, mark=mark):
         first = problems[0]
         error = PolicyInvalid(first.message, first.at, first.line, first.column)
         error.evidence["problems"] = msgspec.to_builtins(problems)
