@@ -69,9 +69,21 @@ def changing_status(names):
     nodes = [replace(member, node=name) for name in names]
     nodes[-1] = replace(nodes[-1], state="UL", clock_offset_ms=4000)
     return RingStatus(
-        names[0], 1, "moving", 1, 2, 1024, 3, 0, {}, has_quorum=True, problems=[], nodes=nodes, staged=["copies to 4"],
-        capacity=Capacity(SIZE_BYTES, 3, names, [], [names]),
-    )  # fmt: skip
+        seen_by=names[0],
+        version=1,
+        step="moving",
+        epoch=1,
+        next_epoch=2,
+        partitions=1024,
+        n=3,
+        hints=0,
+        waiting={},
+        has_quorum=True,
+        problems=[],
+        nodes=nodes,
+        staged=["copies to 4"],
+        capacity=Capacity(fits_bytes=SIZE_BYTES, n=3, limited_by=names, unknown=[], shared=[names]),
+    )
 
 
 @pytest.mark.parametrize("count", [3, 32])
