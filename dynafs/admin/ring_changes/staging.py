@@ -212,7 +212,7 @@ def check_versions(state: RingState, plan: Plan, wire_version: Callable[[str], i
     # The members were checked when the upgrade became final, and their directories allow no downgrade since.
     members = set() if wire_version_min(state) >= needed else set(state.nodes)
     if old := sorted(node for node in members | staying if 0 < wire_version(node) < needed):
-        feature = "erasure coding" if state.knows_code and not state.has_wire_7 else "a feature in use"
+        feature = "erasure coding" if state.knows_code and state.required_wire < 7 else "a feature in use"
         feature = f"erasure coding in fewer than {DOMAINS_MIN} zones" if is_narrow else feature
         raise ChangeRefused(what, f"upgrade {name_list(old)} first: {feature} needs wire version {needed}")
     if unknown := sorted(node for node in members & staying if not wire_version(node)):

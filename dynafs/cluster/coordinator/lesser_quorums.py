@@ -41,7 +41,8 @@ def older_members(cluster: Cluster, policy: QuorumPolicy) -> list[str]:
     One that has not connected since this node started counts only if its reads would ask too few owners.
     """
     r_overlaps_majorities = policy.r + majority_of(policy.n) > policy.n
-    if cluster.view.state.has_wire_10 or cluster.all_support(features.MAJORITY_READS, unknown="old"):
+    keeps_older_out = features.CHANGED_QUORUMS.is_enabled(cluster.view.state)
+    if keeps_older_out or cluster.all_support(features.MAJORITY_READS, unknown="old"):
         return []
     lacking = cluster.lacking(features.MAJORITY_READS, unknown="new" if r_overlaps_majorities else "old")
     return [node for node in lacking if not is_given_up(cluster, node)]

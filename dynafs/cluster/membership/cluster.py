@@ -18,14 +18,14 @@ from dynafs.cluster.timing.slowdowns import Slowdowns
 from dynafs.config.time_limits import TimeLimits
 from dynafs.core.ring import Ring
 from dynafs.core.ring.view import RingView
-from dynafs.core.wire.features import Feature, GatedFeature
+from dynafs.core.wire.features import Feature
 from dynafs.core.wire.messages.message import Message, Question
 from dynafs.errors import StoreError
 from dynafs.local.ports import Answer, Membership
 from dynafs.local.ports.peers import R
 
 #: What a node may be too old for.
-Capability = Feature | GatedFeature | type[Message]
+Capability = Feature | type[Message]
 #: What to take a node for that has had no connection since this one started, so that its wire version is unknown.
 Assumed = Literal["old", "new"]
 

@@ -1,20 +1,11 @@
 """Stores a node's current ring state (members and data placement) and its Paxos vote on the next one.
 
-A node is *trusted* to serve requests if two conditions hold:
-
-- Its state is *reliable*: it cannot have lost a newer state with a disk. `DiskHistory` tells whether the node still has
-  its first disk (`is_first`), has lost one (`is_lost`), runs on an old snapshot (`is_rolled_back`), or runs on a copied
-  directory that peers have yet to confirm (`is_unchecked_copy`). After a loss, `abstain` makes the state reliable.
-- It is *admitted*: no member with a newer ring has *shut it out* (`refusal`), and no peer has a conflicting ring that
-  cannot be merged with its own (`forks.rivals`, a *split*).
-
-A founder that the cluster has never seen is *unmet*. Suppose that n1 and n2 lose their disks, and found the cluster
-again while n3 is down. Their ring lists n3 as unmet, but n3's ring has met all three. The new ring is then called a
-*guess*, and n3 must not simply adopt it (`_set_apart`).
-
 This module is the acceptor and does no network calls; `ring_consensus` is the proposer. A node stores each promise and
 each accepted value before it replies. It adopts a decided state from any node that has it, if that state descends from
 its own (`forks`).
+
+A node must not serve requests by a ring that the cluster has left behind. So `check_trusted` refuses them while the
+node may have lost a newer state with a disk, and while its peers have a ring that excludes or contradicts its own.
 """
 
 import asyncio
@@ -34,22 +25,15 @@ from dynafs.core.ring.paxos import NO_BALLOT, Acceptor, Ballot
 from dynafs.core.ring.recovery import VERSION_JUMP, can_follow
 from dynafs.core.ring.transition import RingState
 from dynafs.core.ring.view import RingView
+from dynafs.core.ring.wire_versions import FORMATS
 from dynafs.core.wire.messages.message import Stored
 from dynafs.core.wire.messages.ring import AcceptRing, LearnRing, PrepareRing, ReadRing, RingReply, RingVote
-from dynafs.core.wire.ring import decode_ring_state, encode_ring_state
+from dynafs.core.wire.ring import decode_ring_state, encode_ring_state, wire_version_min
 from dynafs.errors import RequestInvalid, RingBehind, StoreError
 from dynafs.local.observe.events import get_logger
 from dynafs.local.peers.dispatcher import Dispatcher
 from dynafs.local.ports import Answer, Clock, Store
 from dynafs.local.ports.unset import unset
-from dynafs.local.storage.directory import (
-    FRAGMENTS_FORMAT,
-    IMPORTED_VERSIONS_FORMAT,
-    WIRE_7_SETTINGS_FORMAT,
-    WIRE_8_SETTINGS_FORMAT,
-    WIRE_10_SETTINGS_FORMAT,
-    WIRE_13_SETTINGS_FORMAT,
-)
 from dynafs.local.storage.index.stored import decode_stored
 
 log = get_logger()
@@ -60,8 +44,6 @@ HISTORY_FACT = "ring_history"
 #: Last version on which a node that lost its disk does not vote, because its earlier promises are lost.
 SILENCE_FACT = "ring_silence"
 REFUSAL_FACT = "ring_refusal"
-#: Directory format that keeps out releases which take the number of copies from their settings, or drop history.
-RAISED_N_FORMAT = 2
 #: Directory format that keeps out releases that would put two copies on nodes that share a disk.
 SHARED_DISKS_FORMAT = 4
 
@@ -165,7 +147,11 @@ class RingRegister:
 
     @property
     def is_reliable(self) -> bool:
-        """Whether the stored state is at least as new as any that this node ever had."""
+        """Whether the stored state is at least as new as any that this node ever had.
+
+        That is unknown on a new disk or an old snapshot until `abstain`, and on a copied directory until peers have
+        confirmed it.
+        """
         return (self._abstains_to is not None or self._disk.is_first) and not self._disk.is_unchecked_copy
 
     @property
@@ -207,7 +193,7 @@ class RingRegister:
 
     @property
     def is_admitted(self) -> bool:
-        """Whether this node is neither shut out nor on one side of a split."""
+        """Whether no member with a newer ring refuses this node, and no peer has a ring that cannot be merged."""
         return self.refusal is None and not self.forks.rivals
 
     def check_reliable(self) -> None:
@@ -356,6 +342,9 @@ class RingRegister:
     def _set_apart(self, mine: RingState, theirs: RingState) -> RingState | None:
         """If `theirs` is a guess, return a successor of the first state that forks from it; otherwise None.
 
+        Suppose that n1 and n2 lose their disks, and found the cluster again while n3 is down. Their ring is a *guess*:
+        it lists n3 as unmet, although n3 has met all three under the real ring.
+
         The first state is the same in all foundings, so a guess would look like its descendant and be adopted. Only
         this node knows that its first state stands for a cluster with data. A node that waits to join has no data.
         """
@@ -414,22 +403,9 @@ async def store_ring_state(store: Store, state: RingState) -> None:
 
     The directory format is raised first, so that a release which would misread the state refuses the directory.
     """
-    if state.is_upgrade_final:
-        await store.progress.raise_format(RAISED_N_FORMAT)
+    await store.progress.raise_format(FORMATS[wire_version_min(state)].directory)
     if state.ring.has_shared_disks or state.newest.has_shared_disks:
         await store.progress.raise_format(SHARED_DISKS_FORMAT)
-    if state.needs_wire_6:
-        await store.progress.raise_format(FRAGMENTS_FORMAT)
-    if state.has_wire_7:
-        await store.progress.raise_format(WIRE_7_SETTINGS_FORMAT)
-    if state.has_wire_8:
-        await store.progress.raise_format(WIRE_8_SETTINGS_FORMAT)
-    if state.has_wire_10:
-        await store.progress.raise_format(WIRE_10_SETTINGS_FORMAT)
-    if state.has_wire_12:
-        await store.progress.raise_format(IMPORTED_VERSIONS_FORMAT)
-    if state.has_wire_13:
-        await store.progress.raise_format(WIRE_13_SETTINGS_FORMAT)
     await store.put_fact(STATE_FACT, encode_ring_state(state))
 
 

@@ -47,7 +47,7 @@ def put_out(state: RingState, node: str, needed_at: Callable[[int], int], now_ms
     if reasons := ["the ring is being recovered"] if state.is_recovery else why_needed(state, node, needed_at):
         raise NotSafe(f"putting {node} out", reasons)
     since_ms = state.away[node].since_ms if node in state.away else now_ms
-    return replace(state.with_wire_7(), away={**state.away, node: Absence(since_ms)})
+    return replace(state.requiring(7), away={**state.away, node: Absence(since_ms)})
 
 
 def returning(state: RingState, node: str) -> RingState:
@@ -68,7 +68,7 @@ def absence_ids(state: RingState) -> dict[str, str]:
 
 def with_healing(state: RingState, *, is_on: bool) -> RingState:
     """Return the state in which absent members go out and are vacated by themselves, or are not."""
-    return replace(state.with_wire_7() if is_on else state.renewed(), is_healing=is_on)
+    return replace(state.requiring(7) if is_on else state.renewed(), is_healing=is_on)
 
 
 def can_vacate(ring: Ring, nodes: Collection[str]) -> bool:

@@ -12,7 +12,7 @@ Nodes before wire version 8 drop the list when they propose or pass on a state. 
 and a mark covers only what all nodes keep that may hold the state.
 
 A mixed cluster therefore compares states by number. Even then, two states have forked if they differ under one version,
-or if the higher one lacks a flag or a store key of the lower one.
+or if the higher one lacks a flag, the required wire version or a store key of the lower one.
 
 Alternatives: an id of the founding would tell two foundings apart, but not two histories of one cluster.
 """
@@ -25,21 +25,15 @@ from blake3 import blake3
 from dynafs.core.ring.ring import Ring
 from dynafs.core.ring.store_keys import MARK_SIZE_BYTES, StoreKeys
 from dynafs.core.ring.transition import Ancestor, RingState
+from dynafs.core.ring.wire_versions import REQUIRABLE
 
 #: Ancestors that a state lists; the oldest are dropped first. Each takes about 30 bytes.
 ANCESTORS_MAX = 256
-#: Marks are stored, and compared between releases. So any newer flag enters a mark only when it is set.
-_FLAGS_IN_EVERY_MARK = (
-    "has_raised_n",
-    "has_history",
-    "has_policies",
-    "has_used_code",
-    "has_wire_6",
-    "has_wire_7",
-    "has_wire_8",
-)
 #: The flags of a state that no decision clears. Each switches a guard on, or keeps out nodes that lack one.
-LASTING_FLAGS = (*_FLAGS_IN_EVERY_MARK, "has_wire_10", "has_wire_12", "has_wire_13")
+#: Marks are stored and compared between releases, so a new flag may enter a mark only when it is set.
+LASTING_FLAGS = ("has_raised_n", "has_history", "has_policies", "has_used_code")
+#: Every mark says whether the wire versions up to this one are required. A later one enters only once it is.
+_WIRE_IN_EVERY_MARK = 8
 
 
 class Relation(Enum):
@@ -68,7 +62,7 @@ def _descends(later: RingState, earlier: RingState) -> bool:
     if earlier.descent and not set(earlier.unmet).issuperset(later.unmet):
         return False
     has_flags = all(getattr(later, flag) for flag in LASTING_FLAGS if getattr(earlier, flag))
-    return has_flags and _may_have_keys(later, earlier.store_keys)
+    return has_flags and later.required_wire >= earlier.required_wire and _may_have_keys(later, earlier.store_keys)
 
 
 def _may_have_keys(state: RingState, keys: StoreKeys) -> bool:
@@ -102,6 +96,9 @@ def mark_of(state: RingState) -> bytes:
     """Return what identifies a state."""
     keys = state.keys
     store_keys = state.store_keys
+    flags = [getattr(state, flag) for flag in LASTING_FLAGS]
+    marked_wire = max(state.required_wire, _WIRE_IN_EVERY_MARK)
+    flags += [version <= state.required_wire for version in REQUIRABLE if version <= marked_wire]
     return _hashed(
         state.version,
         state.step.value,
@@ -110,9 +107,9 @@ def mark_of(state: RingState) -> bytes:
         [(one.kind, one.node, one.by, one.weight, one.zone, one.copies, one.code) for one in state.staged],
         sorted(keys.pinned.items()),
         sorted(keys.expelled),
-        [getattr(state, flag) for flag in LASTING_FLAGS if flag in _FLAGS_IN_EVERY_MARK or getattr(state, flag)],
+        flags,
         sorted((node, one.since_ms, one.returning_at) for node, one in state.away.items()),
-        state.is_healing if state.has_wire_7 else None,
+        state.is_healing if state.required_wire >= 7 else None,
         [one.mark for one in store_keys.sets],
         store_keys.current_id,
         store_keys.is_for_all,

@@ -18,11 +18,9 @@ The fields are merged as follows:
     store_keys                        every set of keys that neither side has rotated. New objects use the prevailing
                                       side's, unless the other has given up its master key. All buckets encrypt if
                                       they did on either side
-    has_history, has_policies,        set if set on either side. Several sets of store keys set `has_wire_8`
-      has_raised_n, has_used_code,
-      has_wire_6, has_wire_7,
-      has_wire_8, has_wire_10,
-      has_wire_12, has_wire_13
+    has_history, has_policies,        set if set on either side
+      has_raised_n, has_used_code
+    required_wire                     the higher one; at least 8 with several sets of store keys
     expelled nodes and keys           those of both sides, unless an operator chooses against a recovery. Two gossip
                                       salts give a third
     pinned keys                       those of both sides, the prevailing side's first; none of a guess
@@ -85,7 +83,6 @@ def merged(winner: RingState, loser: RingState) -> RingState:
     state = _placed(winner, loser)
     store_keys = _joined_store_keys(winner, loser)
     flags = {flag: getattr(winner, flag) or getattr(loser, flag) for flag in LASTING_FLAGS}
-    flags["has_wire_8"] |= bool(store_keys.others)
     # The members that are out on both sides together could be too many to return.
     away = winner.away if winner.away or is_guess(loser, winner) else loser.away
     choices = {winner.is_healing, loser.is_healing} - {None}
@@ -96,6 +93,7 @@ def merged(winner: RingState, loser: RingState) -> RingState:
         away={node: one for node, one in away.items() if node in state.nodes and not state.is_recovery},
         is_healing=all(choices) if choices else None,
         store_keys=store_keys,
+        required_wire=max(winner.required_wire, loser.required_wire, 8 if store_keys.others else 0),
         descent=_joined_descent(winner, loser),
         unmet=tuple(node for node in winner.unmet if node in loser.unmet),
         **flags,

@@ -39,6 +39,7 @@ from dynafs.core.ring.holders import check_code, has_few_zones
 from dynafs.core.ring.node_keys import NO_KEY, NodeKeys
 from dynafs.core.ring.ring import Ring
 from dynafs.core.ring.store_keys import StoreKeys
+from dynafs.core.ring.wire_versions import REQUIRABLE
 from dynafs.errors import ChangeRefused, RequestInvalid, RingError, StagedUnusable
 from dynafs.errors.counts import counted
 
@@ -90,9 +91,8 @@ class RingState:
     has_history: whether versioning was ever enabled in a bucket, or is about to be.
     has_policies: whether a bucket or key ever got an access policy, or is about to.
     has_used_code: whether a ring ever had fragment holders, or is about to.
-    has_wire_6: whether another feature of wire version 6 was ever turned on, or is about to be (`wire.features`).
-    has_wire_7, has_wire_8, has_wire_10, has_wire_12, has_wire_13: the same for these wire versions. Each implies those
-        before it.
+    required_wire: the highest wire version of any other feature that was ever turned on, or is about to be; 0 if there
+        is none (`ring.wire_versions`).
     is_forced: whether the pulls of this moving ring may fill disks beyond the soft mark.
     away: the members that are out or returning.
     home: the ring as it was before the first member in `Ring.vacated` was vacated.
@@ -115,17 +115,12 @@ class RingState:
     has_history: bool = False
     has_policies: bool = False
     has_used_code: bool = False
-    has_wire_6: bool = False
-    has_wire_7: bool = False
+    required_wire: int = 0
     is_forced: bool = False
     away: Mapping[str, Absence] = field(default_factory=dict)
     home: Ring | None = None
     is_healing: bool | None = None
     store_keys: StoreKeys = field(default_factory=StoreKeys)
-    has_wire_8: bool = False
-    has_wire_10: bool = False
-    has_wire_12: bool = False
-    has_wire_13: bool = False
     descent: tuple[Ancestor, ...] = field(default=(), repr=False, compare=False)
     unmet: tuple[str, ...] = field(default=(), compare=False)
 
@@ -141,6 +136,8 @@ class RingState:
             raise RingError("the number of replicas cannot be lowered")
         if self.ring.holders and not self.newest.holders:
             raise RingError("a ring change cannot remove the holders of fragments")
+        if self.required_wire and self.required_wire not in REQUIRABLE:
+            raise RingError(f"a ring state cannot require wire version {self.required_wire}")
 
     @staticmethod
     def first(ring: Ring) -> "RingState":
@@ -191,44 +188,20 @@ class RingState:
     @property
     def is_upgrade_final(self) -> bool:
         """Whether the cluster has used a feature that nodes before wire version 5 would lose or expose data over."""
-        return self.has_raised_n or self.has_history or self.has_policies or self.needs_wire_6
+        has_flag = self.has_raised_n or self.has_history or self.has_policies or self.has_used_code
+        return has_flag or self.required_wire > 0
 
-    @property
-    def needs_wire_6(self) -> bool:
-        """Like `is_upgrade_final`, for nodes before wire version 6."""
-        return self.has_used_code or self.has_wire_6
-
-    def with_wire_6(self) -> "RingState":
-        """Return the state in which the features of wire version 6 may be turned on."""
-        return replace(self, version=self.version + 1, has_wire_6=True)
-
-    def with_wire_7(self) -> "RingState":
-        """Return the state in which the features of wire version 7 may be turned on."""
-        return replace(self, version=self.version + 1, has_wire_6=True, has_wire_7=True)
-
-    def with_wire_8(self) -> "RingState":
-        """Return the state in which the features of wire version 8 may be turned on."""
-        return replace(self.with_wire_7(), has_wire_8=True)
-
-    def with_wire_10(self) -> "RingState":
-        """Return the state in which the features of wire version 10 may be turned on."""
-        return replace(self.with_wire_8(), has_wire_10=True)
-
-    def with_wire_12(self) -> "RingState":
-        """Return the state in which the features of wire version 12 may be turned on."""
-        return replace(self.with_wire_10(), has_wire_12=True)
-
-    def with_wire_13(self) -> "RingState":
-        """Return the state in which the features of wire version 13 may be turned on."""
-        return replace(self.with_wire_12(), has_wire_13=True)
+    def requiring(self, wire_version: int) -> "RingState":
+        """Return the next state, in which the features of a wire version and of all earlier ones may be turned on."""
+        return replace(self, version=self.version + 1, required_wire=max(self.required_wire, wire_version))
 
     def with_store_keys(self, store_keys: StoreKeys) -> "RingState":
         """Return the state with other store keys, which nodes before wire version 7 would drop."""
-        return replace(self.with_wire_7(), store_keys=store_keys)
+        return replace(self.requiring(7), store_keys=store_keys)
 
     def with_wire_for(self, ring: Ring) -> "RingState":
         """Return the same version of this state, closed to nodes that could not change this ring safely."""
-        return replace(self, has_wire_6=True, has_wire_7=True) if has_few_zones(ring) else self
+        return replace(self, required_wire=max(self.required_wire, 7)) if has_few_zones(ring) else self
 
     def with_history(self) -> "RingState":
         """Return the state in which buckets may be versioned."""

@@ -20,34 +20,17 @@ from dynafs.core.ring.node_keys import NodeKeys
 from dynafs.core.ring.ring import Table
 from dynafs.core.ring.store_keys import KeySet, StoreKeys
 from dynafs.core.ring.transition import Absence, Ancestor, RingState, Step
+from dynafs.core.ring.wire_versions import FORMATS
 from dynafs.core.wire import features
 from dynafs.core.wire.checksummed import unwrap, wrap
 from dynafs.errors import RemoteProtocolError, RingError
 
-STATE_FORMAT = 1
-#: The same layout. Nodes before wire version 5 refuse it; they would misread the number of copies, history or policies.
-VARIABLE_N_FORMAT = 2
-#: The same layout again. Nodes before wire version 6 refuse it; they would drop fragments or newer settings.
-CODE_FORMAT = 3
-#: And again. Nodes before wire version 7 refuse it; they would give roles to users whom newer settings keep out.
-WIRE_7_FORMAT = 4
-#: Nodes before wire version 8 refuse it; they would drop store keys, or misread newer settings.
-WIRE_8_FORMAT = 5
-#: Nodes before wire version 10 refuse it; they would misread newer settings.
-WIRE_10_FORMAT = 6
-#: Nodes before wire version 12 refuse it; they would misread imported versions.
-WIRE_12_FORMAT = 7
-#: Nodes before wire version 13 refuse it; they would read the policies of marked buckets by Amazon's rules.
-WIRE_13_FORMAT = 8
-_LATER_FORMATS = (
-    VARIABLE_N_FORMAT,
-    CODE_FORMAT,
-    WIRE_7_FORMAT,
-    WIRE_8_FORMAT,
-    WIRE_10_FORMAT,
-    WIRE_12_FORMAT,
-    WIRE_13_FORMAT,
-)
+#: The format of a state that requires no wire version. All formats have the same layout.
+STATE_FORMAT = FORMATS[0].ring_state
+#: {field: wire version}. These versions have a flag each, and all later ones share `later_wire`.
+_WIRE_FLAGS = {f"has_wire_{version}": version for version in (6, 7, 8, 10, 12, 13)}
+#: The fields up to `has_wire_12` are always written. Later ones are left out while unused, so a state keeps its bytes.
+_FIELDS_MIN = 27
 STATE_SIZE_BYTES_MAX = 4 << 20
 MEMBERS_MAX = 4096
 _OWNER_SIZE_BYTES = 2
@@ -122,6 +105,7 @@ class _PackedState(msgspec.Struct, array_like=True):
     has_wire_10: bool = False
     has_wire_12: bool = False
     has_wire_13: bool = False
+    later_wire: int = 0
 
 
 _decoder = msgspec.msgpack.Decoder(_PackedState)
@@ -129,18 +113,10 @@ _decoder = msgspec.msgpack.Decoder(_PackedState)
 
 def wire_version_min(state: RingState) -> int:
     """Return the oldest wire version whose nodes would not damage the data of this cluster, 0 for any."""
-    if state.has_wire_13:
-        return features.HAS_WIRE_13.since
-    if state.has_wire_12:
-        return features.HAS_WIRE_12.since
-    if state.has_wire_10:
-        return features.HAS_WIRE_10.since
-    if state.has_wire_8:
-        return features.HAS_WIRE_8.since
-    if state.has_wire_7:
-        return features.HAS_WIRE_7.since
-    if state.needs_wire_6:
-        return features.HAS_WIRE_6.since
+    if state.required_wire:
+        return state.required_wire
+    if state.has_used_code:
+        return features.ERASURE_CODING.since
     return features.RAISED_COPIES.since if state.is_upgrade_final else 0
 
 
@@ -163,45 +139,37 @@ def encode_ring_state(state: RingState) -> bytes:
         has_history=state.has_history,
         has_policies=state.has_policies,
         has_used_code=state.has_used_code,
-        has_wire_6=state.has_wire_6,
-        has_wire_7=state.has_wire_7,
         is_forced=state.is_forced,
         away={node: (one.since_ms, one.returning_at) for node, one in state.away.items()},
         home=_pack(state.home) if state.home else None,
         is_healing=state.is_healing,
         store_keys=(store_keys.wrapped, store_keys.fingerprint, store_keys.current_id, store_keys.is_for_all),
-        has_wire_8=state.has_wire_8,
         other_keys=tuple((one.wrapped, one.fingerprint) for one in store_keys.others),
         given_up=store_keys.given_up,
         descent=state.descent,
         unmet=state.unmet,
-        has_wire_10=state.has_wire_10,
-        has_wire_12=state.has_wire_12,
-        has_wire_13=state.has_wire_13,
+        later_wire=0 if state.required_wire in _WIRE_FLAGS.values() else state.required_wire,
     )
-    return wrap(_format_of(state), msgspec.msgpack.encode(packed))
+    for flag, version in _WIRE_FLAGS.items():
+        setattr(packed, flag, version <= state.required_wire)
+    fields = list(msgspec.structs.astuple(packed))
+    while len(fields) > _FIELDS_MIN and not fields[-1]:
+        fields.pop()
+    return wrap(_format_of(state), msgspec.msgpack.encode(fields))
 
 
 def _format_of(state: RingState) -> int:
     """The result must never change for a state that a release can store, because decoding checks it."""
-    if state.has_wire_13:
-        return WIRE_13_FORMAT
-    if state.has_wire_12:
-        return WIRE_12_FORMAT
-    if state.has_wire_10:
-        return WIRE_10_FORMAT
-    if state.has_wire_8:
-        return WIRE_8_FORMAT
-    if state.has_wire_7:
-        return WIRE_7_FORMAT
-    if state.knows_code or state.has_wire_6:
-        return CODE_FORMAT
-    return VARIABLE_N_FORMAT if state.has_variable_n or state.is_upgrade_final else STATE_FORMAT
+    # A change that is only staged keeps no node out, but older nodes would misread it.
+    for_code = features.ERASURE_CODING.since if state.knows_code else 0
+    for_copies = features.RAISED_COPIES.since if state.has_variable_n else 0
+    return FORMATS[max(wire_version_min(state), for_code, for_copies)].ring_state
 
 
 def decode_ring_state(data: bytes | bytearray | memoryview) -> RingState:
     """Return the state. Raises RemoteProtocolError if the bytes are damaged, too long or not a valid state."""
-    number = data[0] if data and data[0] in _LATER_FORMATS else STATE_FORMAT
+    known = [formats.ring_state for formats in FORMATS.values()]
+    number = data[0] if data and data[0] in known else STATE_FORMAT
     payload = unwrap(data, number, "ring state", STATE_SIZE_BYTES_MAX)
     try:
         state = _unpack_state(_decoder.decode(payload))
@@ -215,6 +183,7 @@ def decode_ring_state(data: bytes | bytearray | memoryview) -> RingState:
 
 def _unpack_state(packed: _PackedState) -> RingState:
     rings = [_unpack(ring) for ring in packed.rings]
+    flagged = [version for flag, version in _WIRE_FLAGS.items() if getattr(packed, flag)]
     return RingState(
         version=packed.version,
         ring=rings[0],
@@ -228,8 +197,7 @@ def _unpack_state(packed: _PackedState) -> RingState:
         has_history=packed.has_history,
         has_policies=packed.has_policies,
         has_used_code=packed.has_used_code,
-        has_wire_6=packed.has_wire_6,
-        has_wire_7=packed.has_wire_7,
+        required_wire=max(packed.later_wire, *flagged, 0),
         is_forced=packed.is_forced,
         away={node: Absence(*one) for node, one in packed.away.items()},
         home=_unpack(packed.home) if packed.home else None,
@@ -237,12 +205,8 @@ def _unpack_state(packed: _PackedState) -> RingState:
         store_keys=StoreKeys(
             *packed.store_keys, others=tuple(KeySet(*one) for one in packed.other_keys), given_up=packed.given_up
         ),
-        has_wire_8=packed.has_wire_8,
         descent=packed.descent,
         unmet=packed.unmet,
-        has_wire_10=packed.has_wire_10,
-        has_wire_12=packed.has_wire_12,
-        has_wire_13=packed.has_wire_13,
     )
 
 

@@ -42,6 +42,7 @@ from dynafs.config.endpoint import CA_FILE, MANAGED_FOLDER
 from dynafs.config.obstacles import obstacle_of, reason_of
 from dynafs.config.path_checks import exists, is_dir, lexists
 from dynafs.config.writing_commands import writing_json
+from dynafs.core.ring.wire_versions import FORMATS
 from dynafs.errors import StoreRefused
 from dynafs.local.observe.events import get_logger
 from dynafs.local.storage.index.index_files import data_files
@@ -81,22 +82,10 @@ KEY_SIZE_BYTES = 32
 COMPRESSED_CHUNKS_FORMAT = 3
 #: With the first chunk that is compressed in several frames, which 0.2.0 would take for damaged.
 FRAME_TABLES_FORMAT = 4
-#: Segments may hold fragments, which earlier versions would take for damaged chunks.
-FRAGMENTS_FORMAT = 5
-#: Records may have settings of wire version 7, which earlier versions would ignore.
-WIRE_7_SETTINGS_FORMAT = 6
-#: Likewise for wire version 8, such as store keys that earlier versions would drop.
-WIRE_8_SETTINGS_FORMAT = 7
-#: Likewise for wire version 10.
-WIRE_10_SETTINGS_FORMAT = 8
-#: Versions may have an origin, which earlier versions would show as metadata, and an alias, which they would not find.
-IMPORTED_VERSIONS_FORMAT = 9
-#: Records may have settings of wire version 13, such as the mark of an imported bucket.
-WIRE_13_SETTINGS_FORMAT = 10
 #: The format of a new directory.
 FIRST_FORMAT = 1
-#: The highest format that this version reads.
-DIRECTORY_FORMAT = WIRE_13_SETTINGS_FORMAT
+#: The highest format that this version reads. Those after 4 come with the wire version that a ring state requires.
+DIRECTORY_FORMAT = max(formats.directory for formats in FORMATS.values())
 GENERATION_SIZE_BYTES = 4
 PRIVATE_DIRECTORY = 0o700
 OTHERS = 0o077

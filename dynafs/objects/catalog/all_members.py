@@ -5,7 +5,7 @@ from collections.abc import Mapping
 
 from dynafs.cluster.membership.cluster import Cluster
 from dynafs.core.quorum import QuorumPolicy
-from dynafs.core.wire.features import Feature, GatedFeature
+from dynafs.core.wire.features import Feature
 from dynafs.core.wire.messages.message import Question
 from dynafs.core.wire.messages.operations import DrainCommits, Drained
 from dynafs.core.wire.ring import encode_ring_state
@@ -34,7 +34,7 @@ def check_none_hidden(cluster: Cluster, doing: str, quorum: QuorumPolicy, defaul
         raise NotSafe(doing, [f"the bucket {why}, so {names} may have the only record of an object; {BRING_BACK}"])
 
 
-def check_all_upgraded(cluster: Cluster, doing: str, feature: Feature | GatedFeature) -> None:
+def check_all_upgraded(cluster: Cluster, doing: str, feature: Feature) -> None:
     """Raise NotSafe if a member is down, or runs a release that lacks the feature.
 
     doing: describes the operation in the error message.

@@ -30,7 +30,7 @@ from dynafs.cluster.membership.cluster import Cluster
 from dynafs.core.files import BucketPolicy, FileName, StoredPolicy
 from dynafs.core.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.core.quorum import QuorumPolicy
-from dynafs.core.wire.features import CHANGED_QUORUMS
+from dynafs.core.wire.features import CHANGED_QUORUMS, announcing_changed_quorums
 from dynafs.errors import BucketInUse, DynafsError, NotSafe, OutcomeUnknown, Overloaded, PreconditionFailed
 from dynafs.errors.names import name_list
 from dynafs.local.observe.events import get_logger
@@ -129,8 +129,8 @@ class BucketQuorums:
         if wanted.w > now.w or _is_thinning(now, wanted):
             # A member counts as up for some seconds after it fails.
             await self._tell_members(bucket)
-        if not CHANGED_QUORUMS.flag.is_set(self._cluster.view.state):
-            await self._consensus.amend(CHANGED_QUORUMS.flag.set)
+        if not CHANGED_QUORUMS.is_enabled(self._cluster.view.state):
+            await self._consensus.amend(CHANGED_QUORUMS.enabled)
         if _is_thinning(now, wanted):
             state = await self._warn_members(bucket, state, now, wanted)
         await self._replace(bucket, state, wanted)
@@ -165,7 +165,7 @@ class BucketQuorums:
         return BucketState(policy, draft)
 
     async def _announce(self, bucket: str) -> None:
-        await self._consensus.amend(CHANGED_QUORUMS.flag.set)
+        await self._consensus.amend(announcing_changed_quorums)
         with suppress(NotSafe, BucketInUse):  # a member that misses it catches up
             await self._tell_members(bucket)
 

@@ -16,6 +16,7 @@ from dynafs.cluster.coordinator.commit_gate import CommitGate
 from dynafs.cluster.membership.cluster import Cluster
 from dynafs.core.files import StoredPolicy
 from dynafs.core.ring.transition import RingState
+from dynafs.core.wire.features import announces_changed_quorums
 from dynafs.core.wire.messages.message import Stored
 from dynafs.core.wire.messages.operations import CloseBucket, DropBuckets
 from dynafs.errors import BucketInUse, DynafsError, MasterKeyUnavailable, OutcomeUnknown
@@ -86,7 +87,7 @@ class BucketWrites:
         is_late = was_away or me not in before.nodes or me not in after.nodes
         if is_late and before.store_keys != after.store_keys:
             self.missed_switches += 1
-        if is_late or after.version > before.version + 1 or (after.has_wire_10 and after == before.with_wire_10()):
+        if is_late or after.version > before.version + 1 or announces_changed_quorums(before, after):
             self.buckets.drop_all()
 
     async def _close(self, bucket: str) -> Answer[Stored]:

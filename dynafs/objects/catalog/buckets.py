@@ -289,10 +289,11 @@ class Buckets:
             # A single copy may come from a restored disk, so it is not trusted permanently.
             is_sure = lost is None or not ring.has_policies or self.is_unguarded(bucket)
             is_unguarded = is_sure and MAY_DENY not in version.metadata
-            is_settled = CHANGING not in version.metadata and not (lost and ring.has_wire_6 and not policy.is_available)
+            uses_wire_6 = ring.required_wire >= 6
+            is_settled = CHANGING not in version.metadata and not (lost and uses_wire_6 and not policy.is_available)
             rules = rules_of(version.metadata) if is_settled else None
             may_have_acls = acls.SETTING in version.metadata
-            may_have_acls |= lost is not None and ring.has_wire_6 and self.may_have_acls(bucket)
+            may_have_acls |= lost is not None and uses_wire_6 and self.may_have_acls(bucket)
             maker = version.metadata.get(MAKER, "")
             made_during = version.metadata.get(MADE_DURING, "")
             self._known[bucket] = _Known(policy, maker, versioning, is_unguarded, may_have_acls, rules, made_during)

@@ -11,41 +11,41 @@ from dynafs.objects.catalog.all_members import check_all_upgraded, drain_all_mem
 
 
 class UpgradeGate:
-    """Sets the flag of a feature permanently. A node that learns it refuses older peers and cannot be downgraded."""
+    """Enables a feature permanently. A node that learns of it refuses older peers and cannot be downgraded."""
 
     def __init__(self, cluster: Cluster, consensus: RingConsensus) -> None:
         self._cluster = cluster
         self._consensus = consensus
 
     def is_enabled(self, feature: GatedFeature) -> bool:
-        """Return whether this node has learned the flag."""
-        return feature.flag.is_set(self._cluster.view.state)
+        """Return whether this node has learned that the feature is enabled."""
+        return feature.is_enabled(self._cluster.view.state)
 
     def may_be_enabled(self, feature: GatedFeature) -> bool:
-        """Return whether the flag is set, or this node could have missed it."""
-        return feature.flag.is_set(self._cluster.view.state) or not self._cluster.knows_confirmed_ring_states
+        """Return whether the feature is enabled, or this node could have missed that."""
+        return feature.is_enabled(self._cluster.view.state) or not self._cluster.knows_confirmed_ring_states
 
     def check(self, feature: GatedFeature) -> None:
-        """Raise NotSafe if the flag is not set, and a member is down or too old. Changes nothing."""
+        """Raise NotSafe if the feature is not enabled, and a member is down or too old. Changes nothing."""
         if not self.is_enabled(feature):
             check_all_upgraded(self._cluster, _doing(feature), feature)
 
     async def require(self, feature: GatedFeature) -> None:
-        """Set the flag at all members, unless it is set. Raises NotSafe, RingUndecided."""
+        """Enable the feature at all members, unless it is enabled. Raises NotSafe, RingUndecided."""
 
-        def with_flag(state: RingState) -> RingState:
+        def enable(state: RingState) -> RingState:
             self.check(feature)
-            return feature.flag.set(state)
+            return feature.enabled(state)
 
         if self.is_enabled(feature):
             return
         self.check(feature)
-        # A member counts as up for some seconds after it fails, and the flag cannot be taken back.
+        # A member counts as up for some seconds after it fails, and this step cannot be taken back.
         await drain_all_members(self._cluster, _doing(feature), "")
-        await self._consensus.amend(with_flag)
+        await self._consensus.amend(enable)
         with suppress(NotSafe):  # a member that misses it catches up; a change that cannot wait asks all again
             await drain_all_members(self._cluster, _doing(feature), "")
 
 
 def _doing(feature: GatedFeature) -> str:
-    return feature.flag.doing.format(feature=feature.name)
+    return feature.doing.format(feature=feature.name)

@@ -12,6 +12,7 @@ from dynafs.core.files import FileName, Version
 from dynafs.core.files.bucket_fields import GUESSED
 from dynafs.core.files.versioning import Versioning, versioning_of
 from dynafs.core.ring.transition import RingState
+from dynafs.core.ring.wire_versions import REQUIRABLE
 from dynafs.core.wire.records import decode_record
 from dynafs.errors import DynafsError, Forbidden, NotFound
 from dynafs.sim.checks.checkers import RingSettled, held_by_owners, holds, newest_of, records_in
@@ -41,11 +42,7 @@ def guards_of(state: RingState) -> set[str]:
     guards = {
         "history": state.has_history,
         "policies": state.has_policies,
-        "wire version 6": state.has_wire_6,
-        "wire version 7": state.has_wire_7,
-        "wire version 10": state.has_wire_10,
-        "wire version 12": state.has_wire_12,
-        "wire version 13": state.has_wire_13,
+        **{f"wire version {version}": state.required_wire >= version for version in REQUIRABLE},
         "encryption": state.store_keys.current_id > 0,
         "encryption for all": state.store_keys.is_for_all,
     }

@@ -101,7 +101,7 @@ async def test_give_up_counts_first_and_then_costs_only_these_files(make_cluster
 
     assert f"{OLD} was given up" in await run(cluster, f"{command} --yes {saved(NEW_KEY)}", "n3")
     assert await problems(cluster) == []
-    assert cluster.nodes["n2"].services.cluster.view.state.has_wire_8
+    assert cluster.nodes["n2"].services.cluster.view.state.required_wire == 8
     for name in cluster.names:
         code, body = await request(cluster, name, "/v1/files/demo/large")
         assert (code, json.loads(body)["error"]["code"]) == (410, "master_key_given_up")

@@ -75,7 +75,7 @@ async def test_code_in_one_zone_waits_for_the_upgrade_of_every_node(cluster) -> 
     assert await pieces(cluster) == (6, 0)
     await cluster.stop("n3")
     assert await request(cluster, "n1", "/v1/files/files/a") == (200, BODY)
-    assert cluster.nodes["n1"].services.consensus.state.has_wire_7
+    assert cluster.nodes["n1"].services.consensus.state.required_wire == 7
 
 
 async def test_only_node_of_a_zone_can_leave_when_it_is_dead(make_cluster, monkeypatch) -> None:

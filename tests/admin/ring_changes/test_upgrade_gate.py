@@ -112,7 +112,7 @@ async def test_patterns_and_the_strict_audience_wait_for_wire_version_7_and_then
 
 
 async def test_flag_of_wire_version_10_keeps_0_6_out_of_the_cluster_and_its_directories(cluster):
-    services, feature = cluster.nodes["n1"].services, features.GatedFeature("a new setting", features.HAS_WIRE_10)
+    services, feature = cluster.nodes["n1"].services, features.GatedFeature("a new setting", 10)
     peers = services.cluster
     await restart(cluster, "n3", 9)
     await until(lambda: peers.is_up("n3") and peers.membership.wire_version("n3") == 9)

@@ -15,7 +15,7 @@ from tests.support.rings import VERSION, changed_fields, members_of, moving, rin
 pytestmark = pytest.mark.everyday
 
 NEXT = VERSION + 1
-WIRE_7 = {"has_wire_6": True, "has_wire_7": True}
+WIRE_7 = {"required_wire": 7}
 FIVE = ring_of("abc cde")
 WITHOUT_A = ring_of("dbc cde", vacated="a")
 OUT, RETURNING = Absence(100), Absence(100, returning_at=5)

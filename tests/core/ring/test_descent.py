@@ -1,6 +1,7 @@
 """What identifies a ring state, and when one follows from another."""
 
 from dataclasses import replace
+from itertools import product
 
 import pytest
 
@@ -9,6 +10,7 @@ from dynafs.core.ring.descent import Relation, following, key_sets_seen, layout_
 from dynafs.core.ring.node_keys import NodeKeys
 from dynafs.core.ring.store_keys import StoreKeys
 from dynafs.core.ring.transition import Absence, Ancestor, RingState, Step
+from dynafs.core.ring.wire_versions import REQUIRABLE
 from tests.support.rings import VERSION, decided, key_set, members_of, moving, ring_of, setting, stable, store_keys
 
 pytestmark = pytest.mark.everyday
@@ -16,10 +18,7 @@ pytestmark = pytest.mark.everyday
 RING = ring_of("abc bcd")
 CODED = ring_of("abc bcd", "aabbcc bbccdd", code="4+2")
 BASE = stable(RING)
-FLAGS = (
-    *("has_raised_n", "has_history", "has_policies", "has_used_code"),
-    *("has_wire_6", "has_wire_7", "has_wire_8", "has_wire_10"),
-)
+FLAGS = ("has_raised_n", "has_history", "has_policies", "has_used_code")
 OTHER_LAYOUTS = [
     CODED,
     ring_of("abcd abcd"),
@@ -72,8 +71,9 @@ def test_states_of_one_version_have_forked_if_any_decision_differs():
         *(stable(ring) for ring in (*OTHER_LAYOUTS, *SAME_LAYOUTS)),
         *(stable(RING, staged=(change,)) for change in staged),
         *(stable(RING, **{flag: True}) for flag in FLAGS),
+        *(stable(RING, required_wire=version) for version in REQUIRABLE),
         *(stable(RING, away={"a": one}) for one in (Absence(1), Absence(2), Absence(1, 3))),
-        *(stable(RING, has_wire_7=True, is_healing=choice) for choice in (False, True)),
+        *(stable(RING, required_wire=7, is_healing=choice) for choice in (False, True)),
         *(stable(RING, store_keys=one) for one in keys),
     ]
     assert len(set(map(mark_of, states))) == len(states)
@@ -172,10 +172,13 @@ def test_marks_of_a_state_with_every_feature_are_those_of_release_1_0():
         away={"b": Absence(1, 2), "a": Absence(3)},
         is_healing=True,
         store_keys=store_keys("one", is_for_all=True, others=(key_set("other"),), given_up=("other",)),
+        required_wire=10,
         **dict.fromkeys(FLAGS, True),
     )
     assert (mark_of(state).hex(), layout_of(state).hex()) == ("520f6bea328b8c22", "4534db126d7b43b3")
 
 
-def test_flag_of_wire_12_gives_another_mark():
-    assert mark_of(BASE.with_wire_12()) != mark_of(BASE.with_wire_10())
+def test_state_without_a_list_follows_only_those_that_require_no_later_wire_version():
+    for earlier, later in product((0, *REQUIRABLE), repeat=2):
+        follows = is_later(replace(BASE.renewed(), required_wire=later), replace(BASE, required_wire=earlier))
+        assert follows == (later >= earlier)

@@ -106,15 +106,13 @@ def test_other_keys_of_an_earlier_release_are_a_fork_that_one_choice_ends():
 
 
 def test_marks_are_those_that_earlier_releases_have_stored():
-    assert [mark_of(state).hex() for state in (FIRST, FIRST.with_wire_8())] == ["ff99d7564aa5b2e0", "a3fe4d955cce8f5c"]
+    assert [mark_of(state).hex() for state in (FIRST, FIRST.requiring(8))] == ["ff99d7564aa5b2e0", "a3fe4d955cce8f5c"]
 
 
-def test_flag_of_wire_version_10_tells_states_apart_and_survives_their_merge():
-    flagged, other = decided(FIRST, RingState.with_wire_10), decided(FIRST, RingState.with_wire_8)
-    assert relation(flagged, to=other) is Relation.FORKED
-    assert merged(other, flagged).has_wire_10
-    assert merged(other, decided(FIRST, RingState.with_wire_12)).has_wire_12
-    assert merged(other, decided(FIRST, RingState.with_wire_13)).has_wire_13
+def test_required_wire_version_tells_states_apart_and_the_higher_one_survives_their_merge():
+    lower, higher = decided(FIRST, lambda state: state.requiring(8)), decided(FIRST, lambda state: state.requiring(10))
+    assert relation(higher, to=lower) is Relation.FORKED
+    assert merged(lower, higher).required_wire == merged(higher, lower).required_wire == 10
 
 
 def test_state_equals_its_decoded_copy_with_whole_weights():
@@ -125,10 +123,10 @@ def test_state_equals_its_decoded_copy_with_whole_weights():
 def test_keys_of_both_sides_stay_unless_one_has_rotated_them():
     guess = decided(FIRST, keys("guess"), unmet=("n4",))
     both = joined(REAL, guess)
-    assert (salts(both), both.store_keys.is_for_all, both.has_wire_8) == ([["real"], ["guess"]], True, True)
+    assert (salts(both), both.store_keys.is_for_all, both.required_wire) == ([["real"], ["guess"]], True, 8)
     assert decode_ring_state(encode_ring_state(both)) == both
     rotated, restored = decided(REAL, keys("real 2", "new")), decided(REAL, out, RingState.renewed)
-    assert (salts(joined(rotated, restored)), joined(rotated, restored).has_wire_8) == ([["real 2", "new"]], False)
+    assert (salts(joined(rotated, restored)), joined(rotated, restored).required_wire) == ([["real 2", "new"]], 7)
     assert sorted(salts(joined(rotated, decided(REAL, keys("real 3", "other"))))) == [
         ["real 2", "new"],
         ["real 3", "other"],
@@ -170,7 +168,7 @@ def test_every_field_has_a_rule():
     """A new field of the state needs a rule in `ring.merge` and in its docstring."""
     placement = {"ring", "step", "next_ring", "staged", "is_recovery", "is_forced", "home"}
     joined_fields = {"version", "epoch_max", "keys", "away", "is_healing", "store_keys", "descent", "unmet"}
-    assert {one.name for one in fields(RingState)} == placement | joined_fields | set(LASTING_FLAGS)
+    assert {one.name for one in fields(RingState)} == placement | joined_fields | {"required_wire", *LASTING_FLAGS}
 
 
 STEPS = {
@@ -198,7 +196,7 @@ def test_merge_follows_both_sides_and_switches_no_guard_off(shared, left, right,
         assert decode_ring_state(encode_ring_state(state)) == state
         for side in (one, other):
             assert relation(state, to=side) is Relation.LATER
-            assert all(getattr(state, flag) >= getattr(side, flag) for flag in LASTING_FLAGS)
+            assert all(getattr(state, flag) >= getattr(side, flag) for flag in ("required_wire", *LASTING_FLAGS))
             assert state.store_keys.is_for_all >= side.store_keys.is_for_all
             assert state.keys.is_expelled("n9") >= side.keys.is_expelled("n9")
             assert state.is_healing is False or side.is_healing is not False
@@ -208,7 +206,7 @@ def test_new_files_never_get_a_key_that_one_side_has_given_up():
     def giving_up(state):
         left = state.store_keys.giving_up(["master"])
         new = replace(left, wrapped=(*left.wrapped, (b"new", b"new")), fingerprint="new", current_id=2)
-        return replace(state.with_store_keys(new), has_wire_8=True)
+        return replace(state.with_store_keys(new), required_wire=8)
 
     shared = decided(FIRST, keys("a"))
     sides = decided(shared, giving_up), decided(shared, out)

@@ -118,7 +118,7 @@ def test_recovery_into_two_zones_keeps_the_code_and_the_slots_of_survivors():
     state = after(founded(2, 2, 5), ON)
     survivors = [node for node in state.nodes if not node.startswith("m2")]
     later = recovered(state, survivors, [], {}).advanced().advanced()
-    assert (later.ring.code, moved_slots(state, later), later.has_wire_7) == ("4+2", 2 * PARTITIONS, True)
+    assert (later.ring.code, moved_slots(state, later), later.required_wire) == ("4+2", 2 * PARTITIONS, 7)
     assert most_slots(later.ring, later.ring.disks) == 2
 
 

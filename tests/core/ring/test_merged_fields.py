@@ -213,4 +213,4 @@ STORE_KEYS = {
 def test_every_set_of_store_keys_stays_unless_it_was_rotated(case):
     ours, theirs, expected = STORE_KEYS[case]
     state = merged(having_had(*ours), having_had(*theirs))
-    assert (state.store_keys, state.has_wire_8) == (expected, bool(expected.others))
+    assert (state.store_keys, state.required_wire) == (expected, 8 if expected.others else 0)

@@ -17,7 +17,7 @@ OLD = ring_of("abc bcd")
 NEW = ring_of("ebc bcd", epoch=2)
 CODED = ring_of("abc bcd", "aabbcc bbccdd", code="4+2")
 JOIN = Change("join", "x")
-WIRE_7 = {"has_wire_6": True, "has_wire_7": True}
+WIRE_7 = {"required_wire": 7}
 
 
 def test_first_state_is_version_1_of_a_stable_ring():
@@ -51,17 +51,23 @@ def test_contradictory_state_is_rejected(ring, step, next_ring, epoch_max, probl
         ("cleared", {"staged": ()}),
         ("with_history", {"has_history": True}),
         ("with_policies", {"has_policies": True}),
-        ("with_wire_6", {"has_wire_6": True}),
-        ("with_wire_7", WIRE_7),
-        ("with_wire_8", {**WIRE_7, "has_wire_8": True}),
-        ("with_wire_10", {**WIRE_7, "has_wire_8": True, "has_wire_10": True}),
-        ("with_wire_12", {**WIRE_7, "has_wire_8": True, "has_wire_10": True, "has_wire_12": True}),
-        ("with_wire_13", {**WIRE_7, **{f"has_wire_{version}": True for version in (8, 10, 12, 13)}}),
     ],
 )
 def test_decision_takes_the_next_version_and_changes_only_its_own_fields(step, changes):
     state = stable(OLD, staged=(JOIN,))
     assert changed_fields(state, getattr(state, step)()) == {"version": NEXT, **changes}
+
+
+@pytest.mark.parametrize(("before", "wanted", "after"), [(0, 6, 6), (7, 12, 12), (10, 10, 10), (12, 8, 12)])
+def test_required_wire_version_never_falls_and_always_takes_the_next_version(before, wanted, after):
+    state = stable(OLD, required_wire=before)
+    assert state.requiring(wanted) == replace(state, version=NEXT, required_wire=after)
+
+
+@pytest.mark.parametrize("version", [5, 9, 99])
+def test_only_a_wire_version_with_formats_of_its_own_can_be_required(version):
+    with pytest.raises(RingError, match=f"cannot require wire version {version}"):
+        stable(OLD).requiring(version)
 
 
 def test_store_keys_shut_out_nodes_that_would_drop_them():
@@ -85,13 +91,13 @@ def test_ring_without_its_holders_gets_an_unused_epoch():
         ({"has_raised_n": True}, {"has_variable_n", "is_upgrade_final"}),
         ({"has_history": True}, {"is_upgrade_final"}),
         ({"has_policies": True}, {"is_upgrade_final"}),
-        ({"has_wire_6": True}, {"needs_wire_6", "is_upgrade_final"}),
-        ({"has_used_code": True}, {"knows_code", "needs_wire_6", "is_upgrade_final"}),
+        ({"required_wire": 6}, {"is_upgrade_final"}),
+        ({"has_used_code": True}, {"knows_code", "is_upgrade_final"}),
     ],
 )
 def test_state_knows_which_of_its_features_older_nodes_would_misread(fields, consequences):
     state = stable(OLD, **fields)
-    names = ("has_variable_n", "knows_code", "needs_wire_6", "is_upgrade_final")
+    names = ("has_variable_n", "knows_code", "is_upgrade_final")
     assert {name for name in names if getattr(state, name)} == consequences
 
 

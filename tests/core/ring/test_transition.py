@@ -8,7 +8,7 @@ import pytest
 from dynafs.core.ring import Member, Ring, place
 from dynafs.core.ring.change import Change
 from dynafs.core.ring.transition import RingState, Step
-from dynafs.core.wire.ring import CODE_FORMAT, STATE_FORMAT, encode_ring_state
+from dynafs.core.wire.ring import encode_ring_state
 from dynafs.errors import ChangeRefused, RingError
 
 N = 3
@@ -215,4 +215,4 @@ def test_state_gets_a_later_format_once_a_code_is_staged_and_keeps_it_after_its_
     staged = plain.staging(Change("code", "", code="4+2"))
     used = replace(plain, has_used_code=True)
     formats = [encode_ring_state(state)[0] for state in (plain, staged, staged.cleared(), used)]
-    assert formats == [STATE_FORMAT, CODE_FORMAT, STATE_FORMAT, CODE_FORMAT]
+    assert formats == [1, 3, 1, 3]

@@ -10,10 +10,13 @@ from hypothesis import strategies as st
 
 from dynafs.core.ring import Member, place
 from dynafs.core.ring.change import Change
+from dynafs.core.ring.descent import mark_of
 from dynafs.core.ring.plan import make_plan
 from dynafs.core.ring.recovery import recovered
 from dynafs.core.ring.transition import RingState
-from dynafs.core.wire.ring import decode_ring_state, encode_ring_state
+from dynafs.core.ring.wire_versions import FORMATS, REQUIRABLE, Formats
+from dynafs.core.wire.handshake import WIRE_VERSION
+from dynafs.core.wire.ring import decode_ring_state, encode_ring_state, wire_version_min
 from dynafs.errors import RemoteProtocolError
 
 pytestmark = pytest.mark.everyday
@@ -95,12 +98,12 @@ def test_states_with_a_raised_n_have_a_format_that_earlier_nodes_refuse() -> Non
     [
         (1, moving),
         (2, moving.with_history()),
-        (3, moving.with_wire_6()),
-        (4, moving.with_wire_7()),
-        (5, moving.with_wire_8()),
-        (6, moving.with_wire_10()),
-        (7, moving.with_wire_12()),
-        (8, moving.with_wire_13()),
+        (3, moving.requiring(6)),
+        (4, moving.requiring(7)),
+        (5, moving.requiring(8)),
+        (6, moving.requiring(10)),
+        (7, moving.requiring(12)),
+        (8, moving.requiring(13)),
     ],
 )
 def test_any_damage_to_the_format_byte_is_detected(number: int, state: RingState) -> None:
@@ -109,3 +112,31 @@ def test_any_damage_to_the_format_byte_is_detected(number: int, state: RingState
     for other in set(range(256)) - {number}:
         with pytest.raises(RemoteProtocolError, match=f"format {other}"):
             decode_ring_state(bytes([other]) + data[1:])
+
+
+def test_each_wire_version_has_higher_formats_than_the_one_before():
+    for column in (list(FORMATS), *zip(*FORMATS.values(), strict=True)):
+        assert list(column) == sorted(set(column))
+    assert max(FORMATS) <= WIRE_VERSION
+
+
+def test_wire_version_13_adds_one_flag_to_the_bytes():
+    before, after = (msgspec.msgpack.decode(encode_ring_state(moving.requiring(one))[5:]) for one in (12, 13))
+    assert after == [*before, True]
+
+
+def test_further_wire_version_needs_only_its_row(monkeypatch):
+    newest = moving.requiring(max(FORMATS))
+    data, mark = encode_ring_state(newest), mark_of(newest)
+    with monkeypatch.context() as patch:
+        patch.setitem(FORMATS, 99, Formats(ring_state=50, directory=60))
+        for module in ("transition", "descent"):
+            patch.setattr(f"dynafs.core.ring.{module}.REQUIRABLE", (*REQUIRABLE, 99))
+        further = moving.requiring(99)
+        further_data = encode_ring_state(further)
+        assert (further_data[0], decode_ring_state(further_data), wire_version_min(further)) == (50, further, 99)
+        assert mark_of(further) != mark
+        assert (encode_ring_state(newest), mark_of(newest)) == (data, mark)
+    for refused in (further_data, data[:1] + further_data[1:]):
+        with pytest.raises(RemoteProtocolError):
+            decode_ring_state(refused)

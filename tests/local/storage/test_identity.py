@@ -9,6 +9,7 @@ from contextlib import closing
 import pytest
 
 from dynafs.config import StorageSettings
+from dynafs.core.ring.wire_versions import FORMATS
 from dynafs.errors import StoreFailed, StoreRefused
 from dynafs.local.ports.progress import Doubt, Position
 from dynafs.local.storage import directory
@@ -44,11 +45,9 @@ def test_numbers_of_the_formats_are_those_that_earlier_releases_know():
         directory.FIRST_FORMAT,
         directory.COMPRESSED_CHUNKS_FORMAT,
         directory.FRAME_TABLES_FORMAT,
-        directory.FRAGMENTS_FORMAT,
-        directory.WIRE_7_SETTINGS_FORMAT,
-        directory.WIRE_8_SETTINGS_FORMAT,
-        directory.WIRE_10_SETTINGS_FORMAT,
-    ] == [1, 3, 4, 5, 6, 7, 8]
+    ] == [1, 3, 4]
+    stored = [FORMATS[wire_version].directory for wire_version in (0, 5, 6, 7, 8, 10, 12, 13)]
+    assert stored == [1, 2, 5, 6, 7, 8, 9, 10]
 
 
 def test_format_only_rises_and_one_above_the_highest_is_refused(tmp_path):
