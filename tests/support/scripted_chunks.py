@@ -17,8 +17,12 @@ SIZE_BYTES = 1022
 
 
 async def turn_code_on(nodes):
+    await set_code(nodes, CODE)
+
+
+async def set_code(nodes, code):
     """Take the ring through the steps of that change at once, since there is nothing to move."""
-    await change(nodes.stage, Change("code", "", code=CODE))
+    await change(nodes.stage, Change("code", "", code=code))
     consensus = nodes["n1"].consensus
     while consensus.state.next_ring is not None:
         await consensus.propose(consensus.state.advanced())
