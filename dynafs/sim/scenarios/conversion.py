@@ -3,10 +3,12 @@
 import asyncio
 from dataclasses import replace
 
+from dynafs.core.files import FileName
 from dynafs.core.ring.change import CODE_OFF
 from dynafs.core.ring.fragments import is_fragment
 from dynafs.core.wire.messages.chunks import ReadChunk, StoreChunk
 from dynafs.core.wire.messages.fragments import ListFragments
+from dynafs.core.wire.messages.references import ConfirmReferences
 from dynafs.sim.checks.leftovers import leftovers
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.scenarios.coded_stage import (
@@ -18,6 +20,7 @@ from dynafs.sim.scenarios.coded_stage import (
     nodes_with,
     put_coded,
     set_code,
+    stored_file,
 )
 from dynafs.sim.scenarios.stage import MIDDLE, Stage, expect, resume_jobs, scenario, stop_jobs, until
 
@@ -88,9 +91,8 @@ async def code_is_turned_off(stage: Stage) -> None:
     resume_jobs(stage)
 
 
-@scenario(THREE)
-async def code_is_turned_off_during_a_conversion(stage: Stage) -> None:
-    """An owner learns that its stripe is complete only after others have dropped their fragments. It keeps its copy."""
+async def _hold_last_confirmations(stage: Stage) -> Obstacle:
+    """Write demo/f as copies, and let n1 alone convert it, up to the replies after which it drops its copy."""
     await stage.put("n1", "f", "v", 1024)
     stop_jobs(stage, "conversion")
     await set_code(stage)
@@ -98,6 +100,39 @@ async def code_is_turned_off_during_a_conversion(stage: Stage) -> None:
     stage.world.nodes["n1"].services.conversion.job.resume()
     await replies.met()
     await asyncio.sleep(0.1)
+    return replies
+
+
+@scenario(THREE)
+async def ring_changes_before_a_copy_is_dropped(stage: Stage) -> None:
+    """The code is turned off after a stripe was confirmed, and no node has converted back yet. The copy stays."""
+    replies = await _hold_last_confirmations(stage)
+    await set_code(stage, CODE_OFF)
+    repairs = Obstacle(stage, "fails", lambda _, one: isinstance(one, StoreChunk))
+    replies.lift()
+    await asyncio.sleep(0.1)
+    expect(nodes_with(stage, "copies") == stage.world.names, "a copy was dropped for a form that the ring has left")
+    repairs.lift()
+    resume_jobs(stage)
+
+
+@scenario(THREE)
+async def reference_is_renewed_before_a_copy_is_dropped(stage: Stage) -> None:
+    """An owner confirms its copy to an upload while it waits for the holders' replies. The copy stays."""
+    replies = await _hold_last_confirmations(stage)
+    version, (chunk_id,) = stored_file(stage, "f")
+    request = ConfirmReferences(chunk_id, version.upload_id, FileName("demo", "f").key, is_upload=True)
+    await stage.world.nodes["n2"].services.cluster.call("n1", request)
+    replies.lift()
+    await asyncio.sleep(0.1)
+    expect(nodes_with(stage, "copies") == stage.world.names, "a copy was dropped that an upload counts on")
+    resume_jobs(stage)
+
+
+@scenario(THREE)
+async def code_is_turned_off_during_a_conversion(stage: Stage) -> None:
+    """An owner learns that its stripe is complete only after others have dropped their fragments. It keeps its copy."""
+    replies = await _hold_last_confirmations(stage)
     await set_code(stage, CODE_OFF)
     resume_jobs(stage)
     await until(lambda: nodes_with(stage, "fragments") == ["n1"], POLL_S)

@@ -32,7 +32,7 @@ from dynafs.objects.contents.references import ReferenceNotifier
 from dynafs.sim import operators
 
 _send, _verdict, _put, _place_holders = StripeWriter._send, StripeWriter._verdict, ChunkService.put, plan.place_holders
-_establish, _hand_over = PieceConverter._establish, PieceConverter._hand_over
+_establish, _drop = PieceConverter._establish, PieceConverter._drop
 _add, _note_use = Candidates.add, Candidates.note_use
 _confirm_stripes, _drop_copy, _is_pulled = ReferenceNotifier._confirm_stripes, Handoff._drop_copy, RingState.is_pulled
 _gap, _close, _begin, _decode = Fill._gap, Fill._close, FragmentRefill._begin, ChunkSearch._decode
@@ -171,10 +171,17 @@ async def _ask_nobody(self, job, view):
 
 async def _drop_by_any_ring(self, view, places, references):
     """Finish the conversion of a piece after the code was switched the other way."""
-    with suppress(PeerError):
-        await _hand_over(self, view, places, references)
-    if self._cluster.view is not view:
-        await _drop_all_references(self, [], references[0])
+    began_s = self._cluster.loop.time()
+    confirmations = await asyncio.gather(
+        *(self._confirm(view, places, one) for one in references if not one.is_released)
+    )
+    if all(one.is_complete for one in confirmations) and self._is_in_time(began_s):
+        await asyncio.gather(*(self._drop(places, one) for one in references))
+
+
+async def _drop_as_it_is_now(self, places, reference):
+    """Drop a reference although it was renewed after the conversion had read it."""
+    await _drop(self, places, self._store.reference(reference.chunk_id, reference.upload_id) or reference)
 
 
 def _decode_unchecked(fragments):
@@ -210,5 +217,6 @@ CODING_PLANTS = {
     "fragment-dropped-at-two-copies": [(PieceConverter, "_establish", _supply_all_but_one)],
     "holders-given-up-early": [(Conversion, "_give_up_holders", _ask_nobody)],
     "conversion-outlives-its-ring": [(PieceConverter, "_hand_over", _drop_by_any_ring)],
+    "conversion-ignores-a-renewal": [(PieceConverter, "_drop", _drop_as_it_is_now)],
     "decode-not-verified": [(read, "decode", _decode_unchecked)],
 }
