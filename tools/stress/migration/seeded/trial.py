@@ -119,8 +119,8 @@ class Trial:
 
     def _import_once(self, stack: ExitStack) -> Server:
         if not self._is_in_place:
-            # Left to itself, it takes the first free ports, as does another import that starts at that moment.
-            ports = {"NODE": free_port(also=[100]), "HTTP": free_port(), "S3": free_port()}
+            # It would take the first free ports, as does another import at that moment. That of S3 cannot be set.
+            ports = {"NODE": free_port(also=[100]), "HTTP": free_port()}
             addresses = {f"DYNAFS_{name}_LISTEN": f"127.0.0.1:{port}" for name, port in ports.items()}
             done = self._command("import", *self._words, "--to", str(self._data), **addresses)
             if done.returncode:
