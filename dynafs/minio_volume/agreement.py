@@ -54,7 +54,7 @@ def majority_of(set_size: int) -> int:
 
 
 def judged_writes(lists: Mapping[Drive, Sequence[Marker]], sets: Sequence[Witnesses]) -> list[Write]:
-    """Return all that the drives have of an object, oldest first. At most one for each id has no omission."""
+    """Return all that the drives have of an object, in any order. At most one for each id has no omission."""
     writes: dict[tuple[object, ...], Write] = {}
     for drive, versions in sorted(lists.items()):
         for rank, version in enumerate(versions):
@@ -68,7 +68,12 @@ def judged_writes(lists: Mapping[Drive, Sequence[Marker]], sets: Sequence[Witnes
         for write in rivals:
             _count_drives(write, [one for one in rivals if one.set_number == write.set_number], sets[write.set_number])
         _choose_one([one for one in rivals if one.omission is None])
-    return sorted(writes.values(), key=cmp_to_key(order_of))
+    return list(writes.values())
+
+
+def oldest_first(writes: Iterable[Write]) -> list[Write]:
+    """Sort the writes that exist. A stale one may share no drive with another, and would upset the order."""
+    return sorted(writes, key=cmp_to_key(lambda one, other: order_of(one, other) or one.set_number - other.set_number))
 
 
 def order_of(one: Write, other: Write) -> int:

@@ -7,6 +7,8 @@ from typing import NamedTuple, Protocol
 #: MinIO's own folder on each drive.
 SYSTEM = ".minio.sys"
 NULL_ID = "null"
+#: A bucket that is a mount point may have this folder, which only root can list.
+LOST_AND_FOUND = "lost+found"
 #: Begins the names of the metadata that MinIO keeps for itself.
 INTERNAL = "x-minio-internal-"
 

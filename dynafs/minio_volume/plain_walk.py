@@ -27,11 +27,17 @@ class PlainFile(NamedTuple):
         """The path on this machine."""
         return self.drive / self.path
 
+    @property
+    def is_link(self) -> bool:
+        """Whether it is a symbolic link."""
+        return os.path.islink(self.full_path)  # noqa: PTH114
+
     def versions(self, *, is_fs: bool) -> list[tuple[str, int]] | None:
         """Return the id and the time of each version that it holds, or None if it cannot be read."""
         try:
             if is_fs:
-                return [(NULL_ID, self.full_path.stat().st_mtime_ns)]
+                # A link to another link may outlast that by a moment.
+                return [(NULL_ID, self.full_path.stat().st_mtime_ns)] if self.full_path.exists() else []
             found = _versions_in(self.full_path.read_bytes()) if self.path.endswith("/xl.meta") else []
             return [(str(UUID(bytes=raw)) if any(raw) else NULL_ID, time_ns) for raw, time_ns in found]
         except (OSError, Unreadable, ValueError, LookupError, RecursionError):
@@ -50,7 +56,7 @@ class _Fields(msgspec.Struct):
 
 def files_below(drive: Path, top: str) -> Iterator[PlainFile]:
     """Yield the files at and below a path of a drive, those of a folder before those of its subfolders."""
-    if os.path.islink(drive / top):  # noqa: PTH114
+    if PlainFile(drive, top).is_link:
         yield PlainFile(drive, top)
         return
     pending = [top]
@@ -58,13 +64,15 @@ def files_below(drive: Path, top: str) -> Iterator[PlainFile]:
         folder = pending.pop()
         try:
             with os.scandir(drive / folder) as entries:
-                listed = {f"{folder}/{one.name}": one.is_dir(follow_symlinks=False) for one in entries}
+                for entry in entries:
+                    if entry.is_dir(follow_symlinks=False):
+                        pending.append(f"{folder}/{entry.name}")
+                    else:
+                        yield PlainFile(drive, f"{folder}/{entry.name}")
         except FileNotFoundError:
             continue
         except OSError:
-            listed = {folder: False}
-        pending += [path for path, is_folder in listed.items() if is_folder]
-        yield from (PlainFile(drive, path) for path, is_folder in listed.items() if not is_folder)
+            yield PlainFile(drive, folder)
 
 
 def _versions_in(data: bytes) -> Iterator[tuple[bytes, int]]:

@@ -62,13 +62,16 @@ def missing_pools(listed: Sequence[ListedPool], given: Sequence[GivenPool]) -> s
     count = sum(not _may_be_drained(one, active) for one in given)
     if count >= len(active):
         return ""
-    names = " and ".join(one.words for one in active)
-    drained = "" if count == len(given) else "; an empty one at another path may be a drained one, and does not count"
-    return f"the server has {len(active)} pools with data ({names}), but the drives are those of {count}{drained}"
+    names = " ".join(one.words for one in active)
+    drained = "" if count == len(given) else "; a pool that may be a drained one does not count"
+    return f"the pools with data are {names}, but the drives are those of {count} of them{drained}"
 
 
 def _may_be_drained(pool: GivenPool, active: Iterable[ListedPool]) -> bool:
-    if not (pool.is_empty and any(one.is_drained for one in pool.listed)):
-        return False
-    paths = {Path(name) for one in active for word in one.words.split() for name in expanded(word)}
-    return not paths.issuperset(drive.absolute() for drive in pool.drives)
+    drained = [one for one in pool.listed if one.is_drained]
+    return bool(drained) and not _is_among(pool, active) and (pool.is_empty or _is_among(pool, drained))
+
+
+def _is_among(pool: GivenPool, listed: Iterable[ListedPool]) -> bool:
+    paths = {Path(name) for one in listed for word in one.words.split() for name in expanded(word)}
+    return paths.issuperset(drive.absolute() for drive in pool.drives)

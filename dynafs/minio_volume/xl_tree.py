@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import pairwise
 from pathlib import Path
 
-from dynafs.minio_volume.agreement import Witnesses, Write, judged_writes, majority_of, order_of
+from dynafs.minio_volume.agreement import Witnesses, Write, judged_writes, majority_of, oldest_first, order_of
 from dynafs.minio_volume.drives import ErasureSet
 from dynafs.minio_volume.model import Entry, LeftOut, Omission, StoredVersion, Stray
 from dynafs.minio_volume.xl_folder import JSON_FILE, META_FILE, Drive, Folder
@@ -70,7 +70,7 @@ class XlTree:
         return Entry(folder.object_path, versions, _left_out(writes, versions), files, unread, obstacle)
 
     def _versions(self, folder: Folder, writes: Sequence[Write]) -> list[StoredVersion]:
-        chosen = [one for one in writes if one.omission is None]
+        chosen = oldest_first(one for one in writes if one.omission is None)
         versions = [stored_version(one, folder, self._sets[one.set_number].size) for one in chosen]
         for index, (older, newer) in enumerate(pairwise(chosen), 1):
             if order_of(older, newer) >= 0:

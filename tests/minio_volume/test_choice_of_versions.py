@@ -66,6 +66,13 @@ def test_drive_that_has_missed_the_first_of_equal_times_does_not_turn_them_round
     assert (outcome(four.drives), notes(four.drives)) == (([b"first", b"second"], {}), ["", ""])
 
 
+def test_stale_version_does_not_upset_the_order_of_equal_times(four):
+    four.put(KEY, b"first", id=B, on=[1, 2, 3])
+    four.put(KEY, b"second", id=A)
+    four.put(KEY, b"stale", id=C, on=[0])
+    assert (outcome(four.drives), notes(four.drives)) == (([b"first", b"second"], {C: STALE}), ["", ""])
+
+
 def test_order_on_which_the_drives_are_split_is_noted(four):
     four.put(KEY, b"oldest", id=C, time_s=1)
     four.put(KEY, b"first", id=B)
@@ -364,10 +371,10 @@ class TestPools:
     def test_drained_pool_does_not_stand_in_for_another(self, pools):
         assert [self.gaps(pools, names) for names in ("def", "ef")] == ["", ""]
         for names, count in (("d", 0), ("de", 1), ("df", 1)):
-            assert f"the drives are those of {count}; an empty one" in self.gaps(pools, names)
-        assert self.gaps(pools, "e").endswith(
-            "e{0...1} and " + f"{pools['f'].drives[0].parent}/f{{0...1}}), but the drives are those of 1"
-        )
+            assert f"the drives are those of {count} of them; a pool that may be" in self.gaps(pools, names)
+        assert self.gaps(pools, "e").endswith("/f{0...1}, but the drives are those of 1 of them")
+        pools["d"].put(KEY, b"left behind")
+        assert "those of 1" in self.gaps(pools, "de")
 
     def test_at_other_paths_a_pool_counts_if_it_has_an_object_or_all_are_there(self, pools, tmp_path):
         for pool in pools.values():

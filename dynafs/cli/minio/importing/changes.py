@@ -28,8 +28,8 @@ def changes_in(survey: Survey, state: ImportState) -> str:
 
 
 def survey_as_imported(state: ImportState, root: Root) -> Survey:
-    """Return a survey that reads the volume as the import has. Raises ImportRefused."""
-    if state.importer == IMPORTER:
+    """Return a survey that reads the volume as the import has, or as the removal has. Raises ImportRefused."""
+    if state.importer == IMPORTER or state.is_removing:
         return Survey(open_volume(state.paths), root, Report())
     volume = open_volume(state.paths, FirstVolume)
     fingerprint = Fingerprint()

@@ -220,9 +220,10 @@ class ImportJob:
             what = f"MinIO may have changed this volume since dynafs imported it, and {refusal.message}"
         if found not in ("", state.ignored, os.environ.get(IGNORE_VARIABLE)):
             stores = " ".join(map(str, self._stores))
+            afresh = f"To go on with MinIO's data, move {stores} out of the volume; the next start imports it again."
             ways_on = [
                 "Neither store sees what the other has written. Stop MinIO, and choose:",
-                f"To go on with MinIO's data, move {stores} out of the volume; the next start imports it again.",
+                *([] if state.is_removing else [afresh]),
                 f"To go on with the data of dynafs, start once with {IGNORE_VARIABLE}={found}.",
                 "To keep both, see from-minio.md#going-back in the manual.",
             ]

@@ -18,17 +18,25 @@ from dynafs.minio_volume import StoredVersion
 #: Relative to a data directory: the digests of the facts, in any order.
 LEDGER_FILE = f"{MANAGED_FOLDER}/minio-versions.bin"
 _DIGEST_SIZE_BYTES = 8
+#: The beginnings of the headers that change without a new time.
+_CHANGING = ("x-amz-tagging", "x-amz-object-lock-")
 Fact = tuple[str | int, ...]
 
 
 def carried(path: str, version: StoredVersion) -> Fact:
-    """Return the fact that the import has written a version into the store."""
-    return ("carried", path, version.id, version.modified_ns, version.etag)
+    """Return the fact that the import has written a version into the store, with these tags and this lock."""
+    changing = sorted(f"{name}={value}" for name, value in version.headers.items() if name.startswith(_CHANGING))
+    return ("carried", path, version.id, version.modified_ns, version.etag, *changing)
 
 
 def seen(path: str, version_id: str, modified_ns: int) -> Fact:
     """Return the fact that a version was in the volume when its removal began."""
     return ("seen", path, version_id, modified_ns)
+
+
+def released(path: str, version_id: str, modified_ns: int) -> Fact:
+    """Return the fact that a removal has verified a version, and may have deleted some of its shards."""
+    return ("released", path, version_id, modified_ns)
 
 
 class Ledger:
@@ -45,8 +53,8 @@ class Ledger:
         for store in stores:
             with suppress(OSError):
                 data = (store / LEDGER_FILE).read_bytes()
-                for end in range(_DIGEST_SIZE_BYTES, len(data) + 1, _DIGEST_SIZE_BYTES):
-                    ledger._shelve(data[end - _DIGEST_SIZE_BYTES : end])
+                for start in range(0, len(data), _DIGEST_SIZE_BYTES):
+                    ledger._shelve(data[start : start + _DIGEST_SIZE_BYTES])
                 break
         return ledger
 
@@ -66,6 +74,10 @@ class Ledger:
         """Return whether a fact was added."""
         digest = _digest_of(fact)
         return digest in self._shelves.get(digest[:2], b"")
+
+    def __bool__(self) -> bool:
+        """Return whether it has any fact."""
+        return bool(self._shelves)
 
     def _shelve(self, digest: bytes) -> None:
         shelf = self._shelves.setdefault(digest[:2], bytearray())

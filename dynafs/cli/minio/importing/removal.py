@@ -14,7 +14,7 @@ from dynafs.cli.minio.importing.report import ImportRefused, printable
 from dynafs.cli.minio.importing.state import ImportState, traces_in, write_state
 from dynafs.minio_volume import Entry
 from dynafs.minio_volume.drives import FORMAT_FILE, FS, Layout
-from dynafs.minio_volume.model import SYSTEM
+from dynafs.minio_volume.model import LOST_AND_FOUND, SYSTEM
 from dynafs.minio_volume.plain_walk import PlainFile, files_below
 from dynafs.minio_volume.volume import bucket_folders
 
@@ -23,7 +23,7 @@ class Removal:
     """What may be deleted of a volume, and what is kept. Without a verification, that is every file in a bucket.
 
     ledger: what the store keeps for a later run.
-    had_changes: whether MinIO has changed the volume since the import.
+    server: what it keeps of MinIO's users and settings.
     is_fs: whether the volume has the layout `fs`.
     """
 
@@ -38,8 +38,11 @@ class Removal:
         self._unread_drives: Collection[Path] = ()
         self.is_fs = False
         self.ledger = Ledger()
-        self.had_changes = state.had_changes
+        self.server = state.server
         self.kept_count = 0
+        self._doubts: list[str] = []
+        for doubt in state.doubts:
+            self.add_doubt(doubt)
 
     def read_by(self, layout: Layout) -> None:
         """Take the layout by which the volume is verified."""
@@ -68,6 +71,12 @@ class Removal:
         for path in files:
             self._verdicts.add(("named", path))
 
+    def add_doubt(self, reason: str) -> None:
+        """Keep MinIO's own folder, also in later runs, which could not find the reason again."""
+        if reason not in self._doubts:
+            self._doubts.append(reason)
+            self.keep(SYSTEM, reason)
+
     def check_files(self) -> None:
         """Name the files that belong to no object. Raises ImportRefused, OSError."""
         for drive in self._unread_drives:
@@ -75,25 +84,31 @@ class Removal:
                 self.keep(str(drive), "the import has not read this drive, which has no place in an erasure set")
         for file in self._files_to_judge():
             if not self._is_released(file) and ("named", file.path) not in self._verdicts:
-                is_link = os.path.islink(file.full_path)  # noqa: PTH114
-                self.keep(str(file.full_path), "it is a link" if is_link else "it belongs to no verified object")
+                self.keep(str(file.full_path), "it is a link" if file.is_link else "it belongs to no verified object")
 
     def run(self) -> None:
         """Delete the released files, and MinIO's own folder if nothing else is left. Raises ImportRefused, OSError."""
         self.ledger.write(self._stores)
-        self._save(is_removing=True, removing=[], is_audited=True, had_changes=self.had_changes)
-        for file in self._files_to_judge():
-            if self._is_released(file):
-                file.full_path.unlink()
-        self._remove_empty_folders(self._state.folders)
+        self._save(is_removing=True, removing=[], is_audited=True, doubts=self._doubts, server=self.server)
+        if self.is_fs:  # there a link is an object, which cannot be verified again without its target
+            self._delete(file for file in self._files_to_judge() if file.is_link)
+        touched = self._delete(self._files_to_judge())
+        self._remove_empty_folders(touched.union(self._state.folders))
         if not self.kept_count:
             self.check_files()  # somebody may have added one
         if not self.kept_count:
             self._remove_system_folders()
-            Ledger().write(self._stores)
         drives = self._state.paths
         folders = [name for name in self._state.folders if any(os.path.lexists(drive / name) for drive in drives)]
         self._save(folders=folders, traces=traces_in(drives))
+
+    def _delete(self, files: Iterable[PlainFile]) -> set[str]:
+        """Delete those that are released, and return their buckets."""
+        buckets = set()
+        for file in filter(self._is_released, files):
+            file.full_path.unlink()
+            buckets.add(file.path.partition("/")[0])
+        return buckets
 
     def _save(self, **changes: object) -> None:
         self._state = write_state(self._stores, self._state, **changes)
@@ -105,7 +120,9 @@ class Removal:
 
     def _files_on(self, drive: Path) -> Iterator[PlainFile]:
         for folder in sorted(bucket_folders(drive)) if os.path.lexists(drive) else ():
-            yield from files_below(drive, folder)
+            for file in files_below(drive, folder):
+                if file.path != f"{folder}/{LOST_AND_FOUND}" or not file.full_path.is_dir():
+                    yield file
 
     def _is_released(self, file: PlainFile) -> bool:
         """Raise ImportRefused if the file of a released object has another version."""

@@ -28,13 +28,13 @@ class ImportState(msgspec.Struct, frozen=True, kw_only=True):
     importer: 1 for the import of release 1.1.0, which could miss versions, and did not mark its buckets.
     fingerprint: of the imported objects and buckets; empty until the first of them is written.
     server: of the imported users and settings of the server. Importer 1 has them in `fingerprint`.
-    is_audited: whether a dry run of the removal has found that importer 1 has missed nothing.
+    is_audited: whether a removal or its dry run has passed, so that the operator knows what importer 1 has missed.
     traces: the `traces_of_use` of the drives when they last had that fingerprint, or the ignored one.
     ignored: the fingerprint of later changes that the operator has chosen to go without.
     skipped_count: the objects, settings and users that were not imported.
     refusal: why the last start has stopped, as a message and its details.
     is_removing: whether the removal of MinIO's files has begun. It stays set.
-    had_changes: whether MinIO had changed the volume by then.
+    doubts: why the store may lack something of .minio.sys, as far as the removal has found out.
     removing: the folders whose removal release 1.1.0 has begun, and not ended.
     """
 
@@ -52,7 +52,7 @@ class ImportState(msgspec.Struct, frozen=True, kw_only=True):
     skipped_count: int = 0
     refusal: list[str] = []
     is_removing: bool = False
-    had_changes: bool = False
+    doubts: list[str] = []
     removing: list[str] = []
 
     @property

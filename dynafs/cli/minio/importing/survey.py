@@ -16,7 +16,7 @@ from dynafs.core.files import FileName
 from dynafs.errors import NameInvalid
 from dynafs.errors.counts import counted
 from dynafs.minio_volume import Entry, StoredVersion, Stray, Unreadable, Volume
-from dynafs.minio_volume.model import NULL_ID
+from dynafs.minio_volume.model import LOST_AND_FOUND, NULL_ID
 from dynafs.minio_volume.plain_walk import files_below
 from dynafs.minio_volume.settings import bucket_settings
 from dynafs.minio_volume.volume import bucket_folders
@@ -152,6 +152,9 @@ class Survey:
             return self._refuse(entry, "too few drives have its bucket, but too few are sound to rule it out")
         versions = [(one.id, one.modified_ns, one.size_bytes, one.headers) for one in entry.versions]
         self.fingerprint.add(entry.path.encode(errors="surrogateescape"), versions)
+        if entry.path == f"{bucket}/{LOST_AND_FOUND}" and not (entry.files or entry.versions):
+            report.leave_out(entry.path, f"it belongs to the file system: {entry.obstacle}")
+            return Entry(entry.path)
         try:
             name = FileName.parse(*entry.path.partition("/")[::2])
         except NameInvalid as error:

@@ -15,9 +15,9 @@ import msgspec
 from dynafs.api.operating.imports import ImportComparison, ImportedRange
 from dynafs.cli.minio.importing.changes import changes_in
 from dynafs.cli.minio.importing.first_import import first_ledger
-from dynafs.cli.minio.importing.ledger import Ledger, carried, seen
+from dynafs.cli.minio.importing.ledger import Ledger, carried, released, seen
 from dynafs.cli.minio.importing.removal import Removal
-from dynafs.cli.minio.importing.report import NAMED_MAX, Report, printable, subject_of
+from dynafs.cli.minio.importing.report import NAMED_MAX, ImportRefused, Report, printable, subject_of
 from dynafs.cli.minio.importing.server_plan import Root
 from dynafs.cli.minio.importing.state import IMPORTER, ImportState
 from dynafs.cli.minio.importing.survey import Finding, PlannedObject, Survey, open_volume
@@ -33,7 +33,9 @@ from dynafs.minio_volume.contents import read_with
 from dynafs.objects.gateway.import_check import range_digests
 
 COMPARISONS_AT_ONCE = 8
-_CHANGED = "MinIO has changed objects or users since the import; the store has none of that, not even new tags or locks"
+_CHANGED = "MinIO has changed objects or users since the import, and the store has none of those changes"
+_UNKNOWN_CHANGES = "any later change of a tag or a lock in MinIO cannot be told apart, and is not kept"
+_RETAGGED = "MinIO has changed its tags or its lock since the import"
 _MISSED = "the import of release 1.1.0 has missed or skipped it"
 _UNKNOWN = "the store lacks it, and the import is not known to have carried it"
 _MISORDERED = "its versions are misordered in the store, which may serve an older one as the current one"
@@ -56,27 +58,39 @@ class Verification:
             removal.ledger = Ledger.read(stores)
         else:
             removal.ledger, self._changes = first_ledger(stores, state, root)
+        self._has_ledger = bool(removal.ledger)
         self.equal_count = self.absent_count = 0
         self.absent: list[str] = []
 
     async def run(self, client: DynafsClient) -> None:
-        """Read every version from both. Raises the client's errors."""
-        state = self._state
+        """Read every version from both. Raises ImportRefused, and the client's errors."""
         for key_id in sorted(self._survey.keys.keys() - {key.id for key in await client.keys()}):
             self._note_absent(f"key {key_id}")
         findings = self._survey.findings()
         workers = (self._judge_all(client, findings) for _ in range(COMPARISONS_AT_ONCE))
         await gather_bounded(workers, COMPARISONS_AT_ONCE)
-        if state.importer == IMPORTER and not state.is_removing:
-            self._changes = changes_in(self._survey, state)
-        if self._changes or state.had_changes:
-            self._removal.had_changes = True
-            self._removal.keep("MinIO's settings and users", _CHANGED)
+        if self.absent_count and not self.equal_count and not await _has_imported_bucket(client):
+            ways_on = ["Check --url and the store's disks. If you have deleted them all, delete MinIO's files by hand."]
+            raise ImportRefused("the store has none of the imported buckets; nothing is removed", ways_on)
+        for doubt in self._doubts():
+            self._removal.add_doubt(doubt)
+
+    def _doubts(self) -> Iterator[str]:
+        """After the walk, yield why MinIO's own folder may have something that the store lacks."""
+        state = self._state
+        survey = self._survey
         if state.skipped_count:
-            skipped = counted(state.skipped_count, "item")
-            self._removal.keep(
-                "MinIO's settings and users", f"the import has skipped {skipped}, which its report names"
-            )
+            yield f"the import has skipped {counted(state.skipped_count, 'item')}, which its report names"
+        gaps = list(survey.volume.gaps())
+        if state.is_removing:
+            # Drives that were away during an earlier run come back with too little to read.
+            is_changed = state.server and not gaps and survey.server.changes_since(state.server)
+        else:
+            yield from gaps
+            is_changed = self._changes or (state.importer == IMPORTER and changes_in(survey, state))
+        if is_changed:
+            yield _CHANGED if self._has_ledger else f"{_CHANGED}; {_UNKNOWN_CHANGES}"
+        self._removal.server = survey.server.record
 
     async def _judge_all(self, client: DynafsClient, findings: Iterator[Finding]) -> None:
         for found in findings:
@@ -84,13 +98,20 @@ class Verification:
                 if found.is_leftover:
                     self._removal.release_leftover(found.path)
             elif isinstance(found, Entry):
-                self._settle(found, {found.path: found.obstacle} if found.obstacle else {})
+                is_kept = found.obstacle and not self._was_released(found.path, found.stamps)
+                self._settle(found, {found.path: found.obstacle} if is_kept else {})
             elif found.entry.files:  # an empty folder in the layout `fs` has nothing to lose
                 self._settle(found.entry, await self._objections_to(client, found))
+
+    def _was_released(self, path: str, stamps: Sequence[tuple[str, int]]) -> bool:
+        """An earlier run may have left too few shards of a version to read it."""
+        return bool(stamps) and all(released(path, *stamp) in self._removal.ledger for stamp in stamps)
 
     def _settle(self, entry: Entry, objections: dict[str, str]) -> None:
         for stamp in entry.stamps:
             self._removal.ledger.add(seen(entry.path, *stamp))
+            if not objections:
+                self._removal.ledger.add(released(entry.path, *stamp))
         for subject, reason in objections.items():
             self._removal.keep(subject, reason, entry.files)
         if not objections:
@@ -100,19 +121,25 @@ class Verification:
         """Return {subject: why the object's files must stay}."""
         objections = {}
         numbers = []
+        path = planned.entry.path
+        ledger = self._removal.ledger
         for version in planned.versions:
             subject = subject_of(planned.name, version.source.id)
             try:
                 found = await _compare(client, planned.name, version)
             except Unreadable as error:
-                objections[subject] = f"it cannot be compared: {error}"
+                if not self._was_released(path, [version.source[:2]]):
+                    objections[subject] = f"it cannot be compared: {error}"
                 continue
-            if found.outcome == "equal":
+            if found.outcome == "equal" and self._has_ledger and carried(path, version.source) not in ledger:
+                objections[subject] = _RETAGGED
+            elif found.outcome == "equal":
+                ledger.add(carried(path, version.source))
                 self.equal_count += 1
                 numbers.append(found.number)
             elif found.outcome == "different":
                 objections[subject] = "the store's copy differs from MinIO's"
-            elif reason := self._why_missing(planned.entry.path, version):
+            elif reason := self._why_missing(path, version):
                 objections[subject] = reason
             else:
                 self._note_absent(subject)
@@ -132,6 +159,11 @@ class Verification:
         self.absent_count += 1
         if len(self.absent) < NAMED_MAX:
             self.absent.append(printable(subject))
+
+
+async def _has_imported_bucket(client: DynafsClient) -> bool:
+    """Another store, or one that has lost its records, lacks every version too."""
+    return any(bucket.policy_rules for bucket in (await client.export_spec()).buckets.values())
 
 
 async def _compare(client: DynafsClient, name: FileName, version: PlannedVersion) -> ImportComparison:

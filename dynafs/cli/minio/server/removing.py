@@ -15,8 +15,8 @@ from dynafs.cli.minio.server.old_volume import located
 from dynafs.cli.minio.server.translator import translate_root
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, message_of
 from dynafs.cli.terminal import out
-from dynafs.config.endpoint import read_endpoint
 from dynafs.errors.counts import counted
+from dynafs.minio_volume.model import SYSTEM
 
 _GUIDE = "from-minio.md#remove-minios-files in the manual"
 
@@ -44,8 +44,6 @@ def remove(connection: Connection, data: Path, options: RemovalOptions) -> None:
     if watch.has_volume:
         verification = Verification(stores, state, root_in(translate_root(os.environ)), removal)
         connection.talk(verification.run)
-        if verification.absent_count and not verification.equal_count and connection.url != read_endpoint(data).url:
-            raise ImportRefused(f"{connection.url} has none of the imported versions; leave out --url and DYNAFS_URL")
         _show(verification)
     removal.check_files()
     if not removal.is_fs and (wait_s := watch.quiet_in_s()):
@@ -56,7 +54,7 @@ def remove(connection: Connection, data: Path, options: RemovalOptions) -> None:
     if removal.kept_count and not options.keeps_skipped:
         ways_on = [
             "To keep that and go on with the rest, add --keep-skipped.",
-            f"To get it into the store, see {_GUIDE}.",
+            f"To get at it, see {_GUIDE}.",
         ]
         raise ImportRefused(f"MinIO's files have {kept} that the store may lack; nothing is removed", ways_on)
     if options.is_dry_run:
@@ -67,7 +65,10 @@ def remove(connection: Connection, data: Path, options: RemovalOptions) -> None:
     if not options.is_confirmed:
         confirm(f"Permanently remove MinIO's files from {drives}{f', except for {kept}' * bool(removal.kept_count)}?")
         watch.check()
+    away = [str(drive) for drive in state.paths if not os.path.lexists(drive / SYSTEM)]
     _run(removal)
+    if away and watch.has_volume:
+        out.warn(f"{' '.join(away)} had no files of MinIO; if a disk was not mounted, mount it and run this again")
 
 
 def _run(removal: Removal) -> None:
@@ -77,7 +78,7 @@ def _run(removal: Removal) -> None:
         raise ImportRefused(message_of(error), ["Repair that, and run this again to resume."]) from None
     if removal.kept_count:
         kept = counted(removal.kept_count, "item")
-        out.say(f"MinIO's files are removed, except for {kept} and .minio.sys, with which MinIO can still serve them")
+        out.say(f"MinIO's files are removed, except for {kept}; .minio.sys stays, so MinIO still runs on what is kept")
         out.say("once you no longer need those, delete them by hand; the store starts with and without them")
     else:
         out.say("MinIO's files are removed")

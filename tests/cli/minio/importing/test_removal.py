@@ -102,7 +102,7 @@ async def test_removal_verifies_asks_and_leaves_nothing(store, volume, minor):
     assert await store.remove("--dry-run") == (0, "6 versions verified the dry run has passed; nothing is removed")
     assert ((await store.remove(answer=b"n\n"))[0] != 0, everything(volume)) == (True, before)
     assert await store.remove() == (0, "6 versions verified MinIO's files are removed")
-    assert (everything(volume), store.state.folders, (store.folder / LEDGER_FILE).read_bytes()) == ([], [], b"")
+    assert (everything(volume), store.state.folders) == ([], [])
     assert (await store.remove())[0] == 0
 
 
@@ -166,7 +166,64 @@ async def test_skipped_versions_keep_their_objects_and_the_operator_may_delete_t
         shutil.rmtree(drive / "docs")
     assert await store.passes_check()
     volume.put("plain/uploaded", b"after the removal")
-    assert not await store.passes_check()
+    assert (await store.passes_check(), "imports it again" in " ".join(store.state.refusal)) == (False, False)
+
+
+async def test_store_whose_clients_have_replaced_everything_is_still_the_imported_one(store, tmp_path):
+    volume = XlVolume(tmp_path / "small")
+    volume.put("plain/a", b"first")
+    await store.take_over(volume.drives)
+    async with store.client() as client:
+        await client.put("plain", "a", b"later")
+    assert ((await store.remove())[0], everything(volume)) == (0, [])
+
+
+@pytest.mark.parametrize("header", ["X-Amz-Tagging", "x-amz-object-lock-legal-hold"])
+async def test_version_whose_tags_or_lock_minio_has_changed_is_kept(store, volume, header):
+    volume.make_bucket("locked", ObjectLockConfigXML=LOCKING)
+    volume.put("locked/key", b"body", id=A, headers={header: "OFF"})
+    await store.take_over(volume.drives)
+    volume.put("locked/key", b"body", id=A, headers={header: "ON"})
+    await check_kept(store, volume, ["locked/key"], "has changed its tags or its lock")
+
+
+async def test_user_that_minio_adds_between_two_runs_keeps_its_folder(store, volume):
+    await store.take_over(volume.drives)
+    file = add_file(volume.drives[0] / "docs/notes")
+    await store.remove(KEEP)
+    file.unlink()
+    volume.put(USER, IDENTITY)
+    await check_kept(store, volume, [], "MinIO has changed")
+
+
+@pytest.mark.parametrize("count", [1, 2])
+async def test_drives_that_were_not_mounted_are_named_and_removed_later(store, volume, count):
+    volume.put(USER, IDENTITY)
+    await store.take_over(volume.drives)
+    away = {drive: drive.rename(f"{drive}.away") for drive in volume.drives[:count]}
+    code, text = await store.remove()
+    assert (code, f"{' '.join(map(str, away))} had no files of MinIO" in text) == (0, True)
+    for drive, elsewhere in away.items():
+        elsewhere.rename(drive)
+    assert (await store.passes_check(), (await store.remove())[0], everything(volume)) == (True, 0, [])
+
+
+async def test_lost_and_found_of_a_mount_point_need_not_be_readable(store, volume, monkeypatch):
+    scandir = os.scandir
+
+    def as_another_user(path):
+        if str(path).endswith("lost+found"):
+            raise PermissionError(13, "Permission denied", str(path))
+        return scandir(path)
+
+    folders = [drive / "plain/lost+found" for drive in volume.drives]
+    for folder in folders:
+        add_file(folder / "#12")
+    monkeypatch.setattr(os, "scandir", as_another_user)
+    assert (await store.take_over(volume.drives), "left out: plain/lost+found" in store.report) == (True, True)
+    assert (await store.remove())[0] == 0
+    monkeypatch.undo()
+    assert files_in_buckets(volume.drives) == [folder / "#12" for folder in folders]
 
 
 async def test_skipped_user_keeps_only_minios_own_folder(store, volume):
@@ -261,7 +318,7 @@ async def test_drive_without_a_place_keeps_its_files(store, volume):
     files = files_in_buckets(volume.drives[3:])
     assert f"{len(files)} on drives without a place" in store.report
     code, text = await store.remove(KEEP)
-    assert (code, "has not read this drive" in text, "for 1 item " in text) == (0, True, True)
+    assert (code, "has not read this drive" in text, "for 1 item;" in text) == (0, True, True)
     assert files_in_buckets(volume.drives) == files
 
 
@@ -293,7 +350,7 @@ async def test_node_of_another_store_verifies_nothing(store, volume, make_cluste
     other.path = tmp_path / "other"
     await other.start()
     code, text = await store.remove("--url", other.url())
-    assert (code, "has none of the imported versions" in text, len(objects_left(volume))) == (1, True, 3)
+    assert (code, "has none of the imported buckets" in text, len(objects_left(volume))) == (1, True, 3)
 
 
 async def test_failed_removal_resumes_and_keeps_what_was_added_meanwhile(store, volume, monkeypatch):
@@ -392,7 +449,6 @@ class TestPlainWalk:
             patch.setattr(Removal, "run", lambda removal: (volume.copy_in("docs/deep/b", b"edited", 5), run(removal)))
             assert "docs/deep/b has a version that was not verified" in (await store.remove())[1]
         volume.copy_in("docs/deep/b", b"second")
-        (volume.drive / "docs/deep/link").unlink(missing_ok=True)
         assert await store.passes_check()
         assert ((await store.remove())[0], [*volume.drive.iterdir()], outside.exists()) == (0, [], True)
 
@@ -499,6 +555,15 @@ class TestStoreOf110:
         ]
         await check_kept(store, volume, ["docs/misordered", "docs/missed"], *words, "have 2 items")
         assert not store.state.needs_audit
+        volume.put("docs/uploaded", b"while fetching what was missed", id=A)
+        assert not await store.passes_check()
+
+    async def test_pool_that_it_has_overlooked_is_named(self, store, volume, monkeypatch):
+        volume.list_pools(d=True, e=False)
+        with monkeypatch.context() as patch:
+            patch.setattr(Volume, "gaps", lambda _: [])
+            await store.take_over_as_1_1_0(volume.drives)
+        await check_kept(store, volume, [], "the drives are those of 0")
 
     @pytest.mark.parametrize("key", ["a: b", "back\\slash\n"])
     async def test_skipped_version_is_not_taken_for_a_deleted_one(self, store, volume, key):
