@@ -66,7 +66,8 @@ def translate_addresses(found: Translation, address: str, console: str, node_cou
 
 def free_address() -> str:
     """Return an address on loopback for a node that no client needs to find."""
-    return _first_free(LOOPBACK, [block + S3_IN_BLOCK for block in BLOCKS], [0])
+    first = os.getpid() % len(BLOCKS)  # imports that start at the same time look in different places first
+    return _first_free(LOOPBACK, [block + S3_IN_BLOCK for block in (*BLOCKS[first:], *BLOCKS[:first])], [0])
 
 
 def _first_free(host: str, ports: list[int], offsets: Sequence[int]) -> str:
