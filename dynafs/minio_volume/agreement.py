@@ -73,7 +73,11 @@ def judged_writes(lists: Mapping[Drive, Sequence[Marker]], sets: Sequence[Witnes
 
 def oldest_first(writes: Iterable[Write]) -> list[Write]:
     """Sort the writes that exist. A stale one may share no drive with another, and would upset the order."""
-    return sorted(writes, key=cmp_to_key(lambda one, other: order_of(one, other) or one.set_number - other.set_number))
+
+    def compare(one: Write, other: Write) -> int:
+        return order_of(one, other) or one.set_number - other.set_number
+
+    return sorted(writes, key=cmp_to_key(compare))
 
 
 def order_of(one: Write, other: Write) -> int:
