@@ -30,13 +30,14 @@ async def set_code(nodes, code):
 
 
 class Chunk:
-    """A new incompressible chunk that n1, n2 and n3 own. releases: how often its writes have released the body."""
+    """A new chunk that n1, n2 and n3 own. releases: how often its writes have released the body."""
 
-    def __init__(self, nodes, size_bytes=SIZE_BYTES):
+    def __init__(self, nodes, size_bytes=SIZE_BYTES, *, is_compressible=False):
         self._nodes = nodes
         self._world = nodes.world
         rng = random.Random(nodes.key(self._world.owners(KEY)))
-        bodies = iter(lambda: rng.randbytes(size_bytes), None)
+        random_bytes = 16 if is_compressible else size_bytes
+        bodies = iter(lambda: rng.randbytes(random_bytes).ljust(size_bytes), None)
         self.body = next(body for body in bodies if set(self._world.owners(chunk_id_of(body))) == set(OWNERS))
         self.id = chunk_id_of(self.body)
         self.fragment_ids = [fragment_id(self.id, slot) for slot in range(SLOTS)]

@@ -33,10 +33,10 @@ def in_both_directions(test):
 class Piece:
     """What n1 has of a new chunk. old, new: the places of the chunk's form before and after a conversion."""
 
-    def __init__(self, nodes):
+    def __init__(self, nodes, **options):
         self._nodes = nodes
         self.store = nodes.world.nodes["n1"].store
-        self.chunk = chunk = Chunk(nodes)
+        self.chunk = chunk = Chunk(nodes, **options)
         self.bodies = {chunk.id: chunk.body, **dict(zip(chunk.fragment_ids, chunk.fragments, strict=True))}
         copies = [Place(node, chunk.id) for node in OWNERS]
         stripe = [Place(chunk.holder(slot), chunk.fragment_ids[slot]) for slot in range(SLOTS)]
@@ -83,8 +83,8 @@ class Piece:
         return await outcome_of(services.conversion._pieces.convert(services.cluster.view, row))
 
 
-async def planted(nodes):
+async def planted(nodes, **options):
     """Return a piece whose chunk has its whole old form."""
-    piece = Piece(nodes)
+    piece = Piece(nodes, **options)
     await piece.plant(piece.old)
     return piece

@@ -16,7 +16,7 @@ from dynafs.errors import ChunkUnavailable, PeerError
 from dynafs.sim.scenarios.ring import change
 from tests.support.scripted_chunks import UPLOAD, turn_code_on
 from tests.support.scripted_conversion import WORLD, Piece, planted, turn_code_off
-from tests.support.scripted_nodes import broken, followed, on_nodes, once
+from tests.support.scripted_nodes import broken, followed, on_nodes, once, run_on_nodes
 from tests.support.simulated.removals import run
 from tests.support.world_steps import renew_ring
 
@@ -44,16 +44,16 @@ async def refilling(call):
 
 
 @on_nodes(**WORLD)
-async def test_one_fragment_on_the_last_page_of_any_member_keeps_the_holders(nodes):
+async def test_one_fragment_on_any_page_of_any_member_keeps_the_holders(nodes):
     await turn_code_off(nodes)
-    *earlier, last = sorted((Piece(nodes) for _ in range(6)), key=lambda piece: piece.chunk.id)
-    for piece in earlier:
+    first, *others, last = sorted((Piece(nodes) for _ in range(12)), key=lambda piece: piece.chunk.id)
+    for piece in others[:5]:
         await piece.plant(piece.new)
-    for node in ("n2", "n3"):
-        place = next(place for place in last.old if place.node == node)
-        await last.plant([place])
+    for piece, node in ((first, "n2"), (last, "n3")):
+        place = next(place for place in piece.old if place.node == node)
+        await piece.plant([place])
         assert await run_once(nodes)
-        await last.remove(place)
+        await piece.remove(place)
     assert not await run_once(nodes)
 
 
@@ -66,6 +66,15 @@ async def test_holders_stay_while_a_member_is_refilling_or_does_not_answer(nodes
     assert not await run_once(nodes)
     # Only a request with the version waits for the writes of earlier rings.
     assert {call.request.ring_version for call in nodes.calls(ListFragments)} == {nodes["n1"].cluster.view.version - 1}
+
+
+@on_nodes(**WORLD)
+async def test_node_without_fragments_asks_again_by_itself(nodes):
+    await turn_code_off(nodes)
+    with nodes.script(ListFragments, n3=[refilling] * 3):
+        nodes["n1"].conversion.job.resume()
+        await asyncio.sleep(4 * nodes.world.healing.handoff_interval_s)
+    assert not nodes["n1"].cluster.view.has_holders
 
 
 @on_nodes(**WORLD)
@@ -113,7 +122,7 @@ async def test_run_begins_no_further_piece_after_a_ring_change(nodes):
 
 
 async def orphaned(nodes, count):
-    """Return a piece of a stripe with so many fragments, which the collector of n1 has found in no version."""
+    """Return a piece that no version lists, of whose old form so many pieces are stored."""
     piece = Piece(nodes)
     others = [place for place in piece.old if place not in piece.own]
     await piece.plant([*piece.own, *others][:count])
@@ -167,11 +176,34 @@ async def test_orphaned_fragment_is_given_up_only_while_its_chunk_is_known_to_be
     assert short.present(short.own) == short.own
 
 
+@pytest.mark.parametrize("sharers_max", [10, 1], ids=["read", "beyond those that are read"])
+def test_fragment_is_no_orphan_while_one_of_its_references_is_in_use(monkeypatch, sharers_max):
+    async def check(nodes):
+        await turn_code_off(nodes)
+        piece = await orphaned(nodes, 2)
+        await find_orphans(nodes)
+        await piece.plant(piece.own, b"v" * 16)
+        assert isinstance(await piece.convert(), ChunkUnavailable)
+        assert await is_listed(nodes, piece)
+
+    monkeypatch.setattr("dynafs.background.conversion.orphans.SHARERS_MAX", sharers_max)
+    run_on_nodes(check, **WORLD)
+
+
 @on_nodes(**WORLD)
-async def test_fragment_is_no_orphan_while_one_of_its_uploads_is_not(nodes):
+async def test_holders_go_in_spite_of_unreadable_orphans_which_stay(nodes):
     await turn_code_off(nodes)
     piece = await orphaned(nodes, 2)
     await find_orphans(nodes)
-    await piece.plant(piece.own, b"v" * 16)
-    assert isinstance(await piece.convert(), ChunkUnavailable)
-    assert await is_listed(nodes, piece)
+    assert not await run_once(nodes)
+    assert await piece.convert() is Outcome.ORPHANED
+    assert piece.present(piece.own) == piece.own
+
+
+@on_nodes(**WORLD)
+async def test_orphaned_copy_stays_whole(nodes):
+    await turn_code_on(nodes)
+    piece = await orphaned(nodes, 3)
+    await find_orphans(nodes)
+    assert await piece.convert() is Outcome.ORPHANED
+    assert (piece.is_kept, piece.present(piece.new)) == (True, [])

@@ -1,6 +1,7 @@
 """A conversion removes a piece only after every place of the other form has its bytes and its live references."""
 
 import asyncio
+import random
 from functools import partial
 
 import pytest
@@ -173,6 +174,25 @@ async def test_fragments_of_a_stripe_that_cannot_be_decoded_stay(nodes):
     await piece.plant(piece.own)
     assert isinstance(await piece.convert(), ChunkUnavailable)
     assert piece.present([*piece.old, *piece.new]) == piece.own
+
+
+@in_both_directions
+async def test_damaged_piece_is_converted_from_those_of_other_nodes(nodes):
+    piece = await planted(nodes)
+    nodes.world.nodes["n1"].platter.rot(random.Random(0), piece.id)
+    assert await piece.convert() is Outcome.CONVERTED
+    assert await piece.is_new_form_intact()
+
+
+@on_nodes(**WORLD)
+async def test_compressible_chunk_stays_whole_unless_its_stripe_was_begun(nodes):
+    await turn_code_on(nodes)
+    piece = await planted(nodes, size_bytes=8192, is_compressible=True)
+    assert await piece.convert() is Outcome.COMPRESSIBLE
+    assert (piece.is_kept, piece.present(piece.new)) == (True, [])
+    await piece.plant(piece.new[:1])
+    assert await piece.convert() is Outcome.CONVERTED
+    assert await piece.is_new_form_intact()
 
 
 @in_both_directions
