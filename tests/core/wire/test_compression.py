@@ -56,3 +56,10 @@ def test_no_flipped_bit_raises_or_changes_the_size(monkeypatch, slice_bytes: int
         damaged[bit // 8] ^= 1 << bit % 8
         assert len(decompress(damaged, len(TEXT))) in (0, len(TEXT))
         stated_size_bytes(bytes(damaged))
+
+
+def test_range_of_a_chunk_with_another_size_yields_nothing() -> None:
+    body = bytes(2 << 20)
+    stored = compress(body)
+    for size_bytes, expected in ((len(body), bytes(10)), (len(body) + 1, b"")):
+        assert decompress_range(lambda start, stop: stored[start:stop], size_bytes, 0, 10) == expected

@@ -8,7 +8,7 @@ from crc32c import crc32c
 
 from dynafs.core.ring.fragments import fragment_id, is_fragment
 from dynafs.core.wire import erasure
-from dynafs.core.wire.erasure import decode, encode, encode_proven, make_stripe
+from dynafs.core.wire.erasure import decode, encode, encode_proven, make_stripe, rebuild_part
 from dynafs.core.wire.fragments import FragmentOrigin, checked_id, origin_of, pack_fragment, payload_of, quarters
 from dynafs.core.wire.parity import find_coder
 from dynafs.core.wire.segments import chunk_id_of, transfer_checksum
@@ -92,3 +92,27 @@ def test_library_with_another_matrix_is_refused(monkeypatch):
     assert erasure.backend_problem() == ""
     monkeypatch.setattr(erasure, "encode_proven", lambda *sample: encode(*sample)[::-1])
     assert "it computes other fragments" in erasure.backend_problem()
+
+
+def test_range_of_each_quarter_is_rebuilt_from_the_same_range_of_any_four_fragments():
+    parts = [payload_of(one)[1:4] for one in encode(CHUNK_ID, BODY)]
+    for slots in combinations(range(6), 4):
+        assert [rebuild_part({one: parts[one] for one in slots}, slot) for slot in range(4)] == parts[:4]
+
+
+def test_fragments_that_fail_their_trial_decode_replace_no_copy(monkeypatch):
+    fragments = encode(CHUNK_ID, BODY)
+    for slot in (4, 5):
+        wrong = pack_fragment(origin_of(fragments[slot]), slot, bytes(6))
+        stripe = [*fragments[:slot], wrong, *fragments[slot + 1 :]]
+        monkeypatch.setattr(erasure, "encode", lambda *_, stripe=stripe: stripe)
+        with pytest.raises(ChunkMismatch, match=CHUNK_ID.hex()[:8]):
+            encode_proven(CHUNK_ID, BODY)
+
+
+def test_transfer_checksum_covers_both_id_and_body():
+    assert transfer_checksum(CHUNK_ID, crc32c(BODY)) == crc32c(BODY + CHUNK_ID)
+
+
+def test_range_names_only_the_quarters_that_it_touches():
+    assert list(quarters(FragmentOrigin(CHUNK_ID, len(BODY)), 13, 15)) == [(fragment_id(CHUNK_ID, 2), 1, 3)]

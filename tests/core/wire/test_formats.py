@@ -7,14 +7,17 @@ from hypothesis import strategies as st
 
 from dynafs.core.causality import Stamp
 from dynafs.core.files import Manifest, Record, Version, VersionKind
-from dynafs.core.wire.checksummed import PREFIX_SIZE_BYTES
+from dynafs.core.wire.checksummed import PREFIX_SIZE_BYTES, check_all, unwrap, wrap
+from dynafs.core.wire.fragments import checked_id
 from dynafs.core.wire.handshake_messages import decode_handshake
-from dynafs.core.wire.messages.chunks import ReadChunk, StatChunks, StoreChunk
+from dynafs.core.wire.messages.chunks import ChunkStates, ReadChunk, StatChunks, StoreChunk
 from dynafs.core.wire.messages.codec import decode_reply, decode_request, encode_message
 from dynafs.core.wire.messages.listings import ListRecords, ReadRows
 from dynafs.core.wire.messages.records import CommitReply, CommitVersion, ReadRecord, StoreRecord
+from dynafs.core.wire.messages.replies import decode_reply_to, reply_type, states_of
 from dynafs.core.wire.records import (
     check_record,
+    check_rows,
     decode_record,
     decode_version,
     encode_record,
@@ -23,8 +26,15 @@ from dynafs.core.wire.records import (
     record_digest,
     without_inline,
 )
-from dynafs.core.wire.segments import chunk_id_of, decode_entry_header, encode_entry_header, is_intact
-from dynafs.errors import RemoteProtocolError
+from dynafs.core.wire.segments import (
+    KEY_SIZE_BYTES_MAX,
+    chunk_id_of,
+    decode_entry_header,
+    encode_entry_header,
+    ends_with_header,
+    is_intact,
+)
+from dynafs.errors import RemoteProtocolError, ReplyUnexpected
 
 pytestmark = pytest.mark.everyday
 
@@ -144,3 +154,63 @@ def test_entry_headers_round_trip_and_notice_damage(body: bytes, key: bytes, pos
         assert not is_intact(decode_entry_header(bytes(damaged)), bytes(damaged[64 : 64 + len(key)]))
     except RemoteProtocolError:
         return
+
+
+def flipped(data: bytes, position: int) -> bytes:
+    return data[:position] + bytes([data[position] ^ 1]) + data[position + 1 :]
+
+
+@pytest.mark.parametrize(("options", "number"), [({}, 1), ({"is_compressed": True}, 2)])
+def test_entry_header_states_its_form_and_size(options: dict, number: int) -> None:
+    data = encode_entry_header(bytes(32), bytes(16), bytes(KEY_SIZE_BYTES_MAX), 7, **options)
+    header = decode_entry_header(data)
+    assert (data[:6], header.is_compressed, header.size_bytes) == (b"DFSc\0%c" % number, number == 2, len(data) + 7)
+
+
+@pytest.mark.parametrize("start", [b"DFSd\0\1\0\0", b"DFSc\0\0\0\0", b"DFSc\0\3\0\0", b"DFSc\0\1\x08\1"])
+def test_entry_with_another_magic_an_unknown_format_or_too_long_a_key_is_refused(start: bytes) -> None:
+    with pytest.raises(RemoteProtocolError, match="not a segment entry"):
+        decode_entry_header(start.ljust(64, b"\0"))
+
+
+def test_only_the_intact_header_of_the_same_chunk_counts_as_standing_before_its_body() -> None:
+    chunk_id = chunk_id_of(b"body")
+    header = encode_entry_header(chunk_id, bytes(16), b"key", 4)
+    assert ends_with_header(b"DFSc in the chunk before" + header, chunk_id)
+    assert not ends_with_header(header, chunk_id_of(b"other"))
+    wrong = [header[:-1], header + b"x", *(flipped(header, position) for position in range(len(header)))]
+    assert not any(ends_with_header(data, chunk_id) for data in wrong)
+
+
+def test_chunk_is_checked_by_its_hash() -> None:
+    chunk_id = chunk_id_of(b"body")
+    assert [checked_id(chunk_id, body) for body in (b"body", b"other")] == [chunk_id, chunk_id_of(b"other")]
+
+
+def test_one_damaged_byte_in_any_of_many_rows_is_detected() -> None:
+    rows = [wrap(1, payload) for payload in (b"first", b"", b"third")]
+    check_rows([])
+    check_rows(rows)
+    for index, row in enumerate(rows):
+        for damaged in (row[:-1], *(flipped(row, position) for position in range(len(row)))):
+            with pytest.raises(RemoteProtocolError, match="record"):
+                check_rows([*rows[:index], damaged, *rows[index + 1 :]])
+
+
+def test_checksummed_data_may_be_as_long_as_its_limit() -> None:
+    data = wrap(1, b"payload")
+    assert unwrap(data, 1, "row", len(data)) == b"payload"
+    check_all([data], 1, "row", len(data))
+    with pytest.raises(RemoteProtocolError, match=f"a row of {len(data)} bytes"):
+        check_all([wrap(1, b""), data], 1, "row", len(data) - 1)
+
+
+def test_reply_needs_the_type_of_its_request_and_a_state_for_each_chunk() -> None:
+    reply = ChunkStates(["present", "missing"])
+    assert decode_reply_to(encode_message(reply), reply_type(StatChunks(bytes(64)))) == reply
+    with pytest.raises(RemoteProtocolError, match="no reply to this request"):
+        decode_reply_to(encode_message(reply), reply_type(ReadChunk(bytes(32))))
+    assert states_of(reply, 2) == reply.states
+    for count in (1, 3):
+        with pytest.raises(ReplyUnexpected):
+            states_of(reply, count)

@@ -1,6 +1,8 @@
 """Encoding of ring states: compact, lossless, and safe against damage."""
 
+import base64
 import math
+from dataclasses import replace
 
 import msgspec
 import pytest
@@ -8,12 +10,14 @@ from crc32c import crc32c
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.core.ring import Member, place
+from dynafs.core.ring import Member, Ring, place
 from dynafs.core.ring.change import Change
 from dynafs.core.ring.descent import mark_of
+from dynafs.core.ring.node_keys import NodeKeys
 from dynafs.core.ring.plan import make_plan
 from dynafs.core.ring.recovery import recovered
-from dynafs.core.ring.transition import RingState
+from dynafs.core.ring.store_keys import KeySet, StoreKeys
+from dynafs.core.ring.transition import Absence, Ancestor, RingState, Step
 from dynafs.core.ring.wire_versions import FORMATS, REQUIRABLE, Formats
 from dynafs.core.wire.handshake import WIRE_VERSION
 from dynafs.core.wire.ring import decode_ring_state, encode_ring_state, wire_version_min
@@ -36,6 +40,49 @@ STATES = [
 def test_states_arrive_as_they_were_sent(state: RingState) -> None:
     """States of every step are preserved, down to the last owner."""
     assert decode_ring_state(encode_ring_state(state)) == state
+
+
+def state_with_every_field() -> RingState:
+    members = tuple(Member(node, f"z{node}", 2.0, f"{node}:1", f"m{node}", f"d{node}") for node in "abc")
+    home = Ring(1, 1, members, (("c",),))
+    ring = Ring(2, 1, members, (("a",),), (tuple("aaabbb"),), "4+2", ("c",))
+    return RingState(
+        version=9,
+        ring=ring,
+        step=Step.MOVING,
+        next_ring=replace(ring, epoch=3),
+        epoch_max=4,
+        staged=(Change("leave", "b"),),
+        keys=NodeKeys({"a": b"A"}, frozenset([b"X"]), b"salt"),
+        is_recovery=True,
+        has_raised_n=True,
+        has_history=True,
+        has_policies=True,
+        has_used_code=True,
+        required_wire=10,
+        is_forced=True,
+        away={"c": Absence(5, 6)},
+        home=home,
+        is_healing=False,
+        store_keys=StoreKeys(((b"s", b"k"),), "new", 1, True, (KeySet(((b"t", b"l"),), "old"),), ("lost",)),
+        descent=(Ancestor(8, b"mark", b"layout", (b"set",)),),
+        unmet=("b",),
+    )
+
+
+def test_state_with_every_field_has_the_bytes_of_release_1_1() -> None:
+    released = base64.b64decode(
+        "Bj94MsrcABsJpm1vdmluZwSSlwIBk5ahYaJ6YctAAAAAAAAAAKNhOjGibWGiZGGWoWKiemLLQAAAAAAAAACjYjoxom1iomRilqFjonpjy0AA"
+        "AAAAAAAAo2M6MaJtY6JkY8QCAADEDAAAAAAAAAEAAQABAKM0KzKRoWOXAwGTlqFhonphy0AAAAAAAAAAo2E6MaJtYaJkYZahYqJ6YstAAAAA"
+        "AAAAAKNiOjGibWKiZGKWoWOiemPLQAAAAAAAAACjYzoxom1jomRjxAIAAMQMAAAAAAAAAQABAAEAozQrMpGhY5GbpWxlYXZloWKgwMCgxAAA"
+        "oKCggaFhxAFBkcQBWMQEc2FsdMPDw8PDw8PDgaFjkgUGlwEBk5ahYaJ6YctAAAAAAAAAAKNhOjGibWGiZGGWoWKiemLLQAAAAAAAAACjYjox"
+        "om1iomRilqFjonpjy0AAAAAAAAAAo2M6MaJtY6JkY8QCAgDEAKCQwpSRksQBc8QBa6NuZXcBw8ORkpGSxAF0xAFso29sZJGUCMQEbWFya8QG"
+        "bGF5b3V0kcQDc2V0kaFikaRsb3N0w8I="
+    )
+    state = state_with_every_field()
+    assert encode_ring_state(state) == released
+    decoded = decode_ring_state(released)
+    assert (decoded, decoded.descent, decoded.unmet) == (state, state.descent, state.unmet)
 
 
 def test_state_of_a_large_cluster_is_small() -> None:
@@ -98,6 +145,7 @@ def test_states_with_a_raised_n_have_a_format_that_earlier_nodes_refuse() -> Non
     [
         (1, moving),
         (2, moving.with_history()),
+        (3, moving.staging(Change("code", "", code="4+2"))),
         (3, moving.requiring(6)),
         (4, moving.requiring(7)),
         (5, moving.requiring(8)),
