@@ -5,15 +5,13 @@ Python's http.client would take a 102 for the final response. S3 has its own way
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
-from typing import NamedTuple
 
 from aiohttp import HttpVersion11, web
 
 from dynafs.cluster.admission.delay import on_delay
 from dynafs.http.fast_path.ready import ReadyResponse
-from dynafs.http.request import Request
+from dynafs.http.request import EarlyResponse, Request
 
 #: Between spaces in a body.
 SPACE_INTERVAL_S = 2.0
@@ -22,32 +20,15 @@ SILENCE_S_MAX = 25.0
 _INTERIM = b"HTTP/1.1 100 Continue\r\nX-Accel-Buffering: no\r\n\r\n"
 
 
-class EarlyResponse(NamedTuple):
-    """A 200 response that is sent before the outcome is known.
-
-    prolog: the bytes with which the body begins, whatever the outcome. Spaces may follow them.
-    is_last_resort: whether to wait `SILENCE_S_MAX` first, because the client would miss the real status or headers.
-    """
-
-    fields: Mapping[str, str]
-    prolog: bytes
-    is_last_resort: bool
-
-
 class Heartbeat:
     """The heartbeat for the request of the current task. It starts only if the request is delayed."""
 
     def __init__(self, request: Request) -> None:
         self._token = on_delay.set(self._start)
         self._request = request
-        #: returns what to send instead of interim responses, if anything
-        self.choose: Callable[[], Awaitable[EarlyResponse | None]] | None = None
-        #: further headers of an early response, as far as the handler knows them yet
-        self.fields: Mapping[str, str] = {}
         self._task: asyncio.Task[None] | None = None
         self._begun: tuple[web.StreamResponse, bytes] | None = None
         self._is_stopped = False
-        request.heartbeat = self
 
     def _start(self) -> None:
         # Tasks that the request has started keep its context, and may outlive it.
@@ -55,7 +36,8 @@ class Heartbeat:
             self._task = asyncio.create_task(self._beat())
 
     async def _beat(self) -> None:
-        early = None if self.choose is None else await self.choose()
+        choose = self._request.choose_early
+        early = None if choose is None else await choose()
         with suppress(ConnectionError):
             await (self._send_interims() if early is None else self._send_spaces(early))
 
@@ -70,7 +52,7 @@ class Heartbeat:
 
     async def _send_spaces(self, early: EarlyResponse) -> None:
         await asyncio.sleep(SILENCE_S_MAX if early.is_last_resort else SPACE_INTERVAL_S)
-        response = web.StreamResponse(headers={**early.fields, **self.fields, "X-Accel-Buffering": "no"})
+        response = web.StreamResponse(headers={**early.fields, **self._request.early_fields, "X-Accel-Buffering": "no"})
         self._begun = response, early.prolog
         await response.prepare(self._request.general)
         await response.write(early.prolog)
@@ -82,7 +64,7 @@ class Heartbeat:
         """Send no more heartbeats."""
         self._is_stopped = True
         on_delay.reset(self._token)
-        self._request.heartbeat = None  # a cycle would leave each request to the garbage collector
+        self._request.choose_early = None  # a cycle would leave each request to the garbage collector
         if self._task is not None:
             self._task.cancel()
 

@@ -3,7 +3,7 @@
 `ClientRequest` comes from aiohttp's parser, and `fast_path.request.FastRequest` from the fast one.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from aiohttp import EMPTY_PAYLOAD, HttpVersion, HttpVersion10, HttpVersion11, web
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from aiohttp.http import RawRequestMessage
 
     from dynafs.http.connections.connection import ClientConnection
-    from dynafs.http.heartbeat import Heartbeat
 
 #: aiohttp's name for the method of a request that its parser refused.
 _UNPARSED_METHOD = "UNKNOWN"
@@ -50,6 +49,18 @@ class Frontend(NamedTuple):
     dialect: Dialect
     refuse: Callable[["Request", DynafsError], web.StreamResponse]
     completed: Callable[["Request", Mapping[str, str]], dict[str, str]]
+
+
+class EarlyResponse(NamedTuple):
+    """A 200 response that is sent before the outcome is known.
+
+    prolog: the bytes with which the body begins, whatever the outcome. Spaces may follow them.
+    is_last_resort: whether to wait as long as possible first, because the client would miss the real status or headers.
+    """
+
+    fields: Mapping[str, str]
+    prolog: bytes
+    is_last_resort: bool
 
 
 class Request:
@@ -83,7 +94,10 @@ class Request:
     admit_again: Callable[[], None] | None = None
     #: While reads are audited: adds a line for one of the many files that it reads, with the bytes that it got.
     note_read: Callable[["Request", FileName, Version, int], None] | None = None
-    heartbeat: "Heartbeat | None" = None
+    #: If its write is delayed: returns what the `heartbeat` sends instead of interim responses, if anything.
+    choose_early: Callable[[], Awaitable[EarlyResponse | None]] | None = None
+    #: further headers of such a response, as far as the handler knows them yet
+    early_fields: Mapping[str, str] = {}
     #: Whether its write may take effect, so that it can no longer fall back. Only the fast path needs to know.
     is_handed_over = False
     #: the CORS headers of the response, whatever its status

@@ -12,20 +12,17 @@ so that aiohttp can still be given the whole request.
 
 import asyncio
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Any
 
 from aiohttp import web
 from aiohttp.http import StreamWriter
 
 from dynafs.aiohttp_internals import Parsed
-from dynafs.cluster.admission.chunk_buffer import PIECE_SIZE_BYTES_MIN
 from dynafs.cluster.admission.tickets import Metered
-from dynafs.errors import BodyIncomplete
-from dynafs.http.connections.connection import ClientConnection
-from dynafs.http.connections.outlet import Data
 from dynafs.http.connections.progress import Progress
 from dynafs.http.exchange import Answer, Exchange
+from dynafs.http.fast_path.buffering import BufferingConnection
 from dynafs.http.fast_path.header_section import FastHead
 from dynafs.http.fast_path.request import FastRequest
 from dynafs.http.request import Frontend
@@ -39,11 +36,10 @@ _HEAD_END = b"\r\n\r\n"
 Taken = tuple[FastHead, Answer[FastRequest]]
 
 
-class DirectConnection(ClientConnection):
+class DirectConnection(BufferingConnection):
     """A client connection that serves fast-path requests itself, and passes all others to aiohttp."""
 
     __slots__ = (
-        "_arrival",
         "_direct",
         "_exchange",
         "_fallen_back",
@@ -52,15 +48,11 @@ class DirectConnection(ClientConnection):
         "_idle_timer",
         "_is_between_requests",
         "_is_closing",
-        "_is_reading_paused",
         "_last_bytes",
         "_next_skip_count",
         "_skip_count",
         "_skipped_method",
         "_take",
-        "_unparsed",
-        "_unparsed_bytes",
-        "_wanted_bytes",
     )
 
     def __init__(
@@ -82,20 +74,12 @@ class DirectConnection(ClientConnection):
         self._take = take
         #: The task that serves the current fast-path request, if there is one.
         self._direct: asyncio.Task[None] | None = None
-        #: The bytes received since that request began: the rest of its body, or pipelined requests.
-        self._unparsed: list[bytes] = []
-        self._unparsed_bytes = 0
-        #: How many bytes of `_unparsed` the handler has asked for. Reading pauses beyond that.
-        self._wanted_bytes = 0
-        #: Wakes the handler when those bytes have arrived.
-        self._arrival: asyncio.Future[None] | None = None
         #: Of the request that has just fallen back, until aiohttp begins it.
         self._fallen_back: Progress | None = None
         self._is_between_requests = True
         #: The last bytes given to aiohttp. The empty line after the headers can be split between two reads.
         self._last_bytes = b""
         self._is_closing = False
-        self._is_reading_paused = False
         #: How many more requests with `_skipped_method` skip the fast path.
         self._skip_count = 0
         #: How many will skip it after the next declined request.
@@ -108,13 +92,6 @@ class DirectConnection(ClientConnection):
         """Buffer the data if a fast-path request is running; otherwise start one, or pass the data to aiohttp."""
         if self._direct is not None:
             self._buffer(data)
-            if self._unparsed_bytes < self._wanted_bytes:
-                self.dates.note_sending()
-            elif self._arrival is not None and not self._arrival.done():
-                self._arrival.set_result(None)
-            if self._unparsed_bytes > self._wanted_bytes and self.transport is not None:
-                self._is_reading_paused = True
-                self.transport.pause_reading()
             return
         if self._is_between_requests and not (self._is_busy or self._is_cut or self._is_closing or self.is_ending):
             taken = self._take(data)
@@ -129,46 +106,11 @@ class DirectConnection(ClientConnection):
                 self._skip_count -= 1
         self._parse(data)
 
-    def _buffer(self, data: bytes) -> None:
-        """Keep data that has followed a fast-path request. Many tiny pieces would take far more than their bytes."""
-        self._unparsed_bytes += len(data)
-        if self._unparsed and len(self._unparsed[-1]) < PIECE_SIZE_BYTES_MIN:
-            self._unparsed[-1] += data
-        else:
-            self._unparsed.append(data)
-
     def take_progress(self) -> Progress | None:
         """Return the progress of the request that has just fallen back, if any, and forget it."""
         progress = self._fallen_back
         self._fallen_back = None
         return progress
-
-    @property
-    def following_bytes(self) -> int:
-        """How much has followed the data that began the current fast-path request, also if the client has left."""
-        return self._unparsed_bytes
-
-    async def following(self, size_bytes: int) -> Sequence[bytes]:
-        """Wait until at least `size_bytes` have followed the data that began the current fast-path request.
-
-        Returns all that has followed, without consuming it. The caller must set a timeout.
-        Raises BodyIncomplete if the connection is lost.
-        """
-        self._wanted_bytes = size_bytes
-        while self.transport is not None:
-            if self._unparsed_bytes >= size_bytes:
-                return self._unparsed
-            self._read_on()
-            self._arrival = self.loop.create_future()
-            await self._arrival
-        raise BodyIncomplete("the client closed the connection")
-
-    def end_body(self, size_bytes: int) -> None:
-        """Drop the first `size_bytes` of the buffer: the body of a request that can no longer fall back."""
-        rest = b"".join(self._unparsed)[size_bytes:] if self._unparsed_bytes > size_bytes else b""
-        self._unparsed = [rest] if rest else []
-        self._unparsed_bytes = len(rest)
-        self._wanted_bytes = 0
 
     def _parse(self, data: bytes) -> None:
         """Pass data to aiohttp's parser, and note whether it ends on a request boundary."""
@@ -218,7 +160,6 @@ class DirectConnection(ClientConnection):
             if not is_sent:
                 return
         self._direct = None
-        self._wanted_bytes = 0
         if response is None:
             self._fall_back(progress, data.removesuffix(head.body), head.body)
             return
@@ -263,27 +204,11 @@ class DirectConnection(ClientConnection):
             return False
         return True
 
-    def write(self, *parts: Data) -> bool:
-        """Write to the transport without waiting; return False if the connection is closed or closing."""
-        if self.transport is None or self.transport.is_closing():
-            return False
-        self.transport.writelines(parts)
-        return True
-
     def _resume(self) -> None:
         """Resume reading, and process the data that was buffered during the last fast-path request."""
-        data = b"".join(self._unparsed)
-        self._unparsed = []
-        self._unparsed_bytes = 0
-        self._read_on()
+        data = self._take_buffered()
         if data and self.transport is not None:
             self.data_received(data)
-
-    def _read_on(self) -> None:
-        """Read from the socket again, if `data_received` has paused that."""
-        if self._is_reading_paused and self.transport is not None:
-            self._is_reading_paused = False
-            self.transport.resume_reading()
 
     def _watch_idle(self) -> None:
         """Restart the idle timeout. A running timer is kept, because it reschedules itself when it fires."""
@@ -320,12 +245,9 @@ class DirectConnection(ClientConnection):
         return (self._direct is not None and not self._direct.done()) or super()._has_work
 
     def connection_lost(self, exc: BaseException | None) -> None:
-        """Drop the idle timer and the buffer, and stop counting toward the node's connection limit."""
+        """Drop the idle timer."""
         if self._idle_timer is not None:
             self._idle_timer.cancel()
-        self._unparsed = []
-        if self._arrival is not None and not self._arrival.done():
-            self._arrival.set_result(None)
         super().connection_lost(exc)
 
 

@@ -7,7 +7,7 @@ it gets its response here, even if it fails, so it is never carried out twice.
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from aiohttp import HttpVersion11, web
 
@@ -16,6 +16,7 @@ from dynafs.cluster.admission.reservation import Client, Reservation
 from dynafs.core.files.layout import SLICE_SIZE_BYTES
 from dynafs.errors import BodyIncomplete, DynafsError
 from dynafs.http.connections.progress import Progress
+from dynafs.http.fast_path.buffering import BufferingConnection
 from dynafs.http.fast_path.header_section import FastHead
 from dynafs.http.fast_path.loaded_body import LoadedBody
 from dynafs.http.fast_path.ready import ReadyResponse, rendered
@@ -24,9 +25,6 @@ from dynafs.http.recording.record import Delivery, Subject, is_refusal
 from dynafs.http.request import CONTINUE, Frontend, GeneralPathNeeded, Request
 from dynafs.local.observe import metrics
 from dynafs.local.threads.pool import HANDED_SIZE_BYTES_MIN, compute
-
-if TYPE_CHECKING:
-    from dynafs.http.fast_path.direct_connection import DirectConnection
 
 #: Of the contents of a write.
 BODY_SIZE_BYTES_MAX = SLICE_SIZE_BYTES
@@ -73,13 +71,13 @@ _PLAIN = Incoming()
 class FastRequest(Request):
     """A request on the fast path."""
 
-    client: "DirectConnection"
+    client: BufferingConnection
     is_fast = True
     version = HttpVersion11
     #: the bytes of the response, once `render` has made them
     output = b""
 
-    def __init__(self, head: FastHead, client: "DirectConnection", frontend: Frontend, progress: Progress) -> None:
+    def __init__(self, head: FastHead, client: BufferingConnection, frontend: Frontend, progress: Progress) -> None:
         self._head = head
         self._is_write = head.method not in ("GET", "HEAD")
         self.method = head.method

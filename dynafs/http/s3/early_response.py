@@ -6,7 +6,7 @@ The id of a new version is decided by its commit, so an early response cannot ha
 from collections.abc import Mapping
 
 from dynafs.errors import DynafsError
-from dynafs.http.heartbeat import EarlyResponse
+from dynafs.http.request import EarlyResponse
 from dynafs.http.s3.call import S3Call, copy_source_in
 from dynafs.http.s3.documents import PROLOG
 from dynafs.services import Services
@@ -26,8 +26,7 @@ async def early_response(services: Services, call: S3Call) -> EarlyResponse | No
 
 def report_early(call: S3Call, encryption: Mapping[str, str]) -> None:
     """Set the headers by which an early response reports the encryption of the result."""
-    if (heartbeat := call.request.heartbeat) is not None:
-        heartbeat.fields = encryption
+    call.request.early_fields = encryption
 
 
 async def _has_versions(services: Services, call: S3Call) -> bool:

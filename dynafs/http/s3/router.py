@@ -372,10 +372,9 @@ class S3Router:
             settings = self._services.settings
             if call.parsed.names.amazon & KEY_HEADERS:
                 call = replace(call, customer_key=customer_key_in(call.headers, call.request, settings.http))
-            heartbeat = call.request.heartbeat if operation.name in EARLY_OPERATIONS else None
-            if heartbeat is not None:  # a slow operation may begin its response early, lest the client time out
-                heartbeat.choose = partial(early_response, self._services, call)
-                heartbeat.fields = encryption_fields(settings.s3, None, call.customer_key)
+            if operation.name in EARLY_OPERATIONS:  # it may begin its response early, lest the client time out
+                call.request.choose_early = partial(early_response, self._services, call)
+                call.request.early_fields = encryption_fields(settings.s3, None, call.customer_key)
             return await self._handlers[operation.handler](call)
         except DynafsError as error:
             await call.access.check_absence(error, action_on(action, call.version_id), call.bucket, call.parsed.key)
