@@ -90,6 +90,8 @@ class Request:
     #: the name that `client_of` gave its client on admission
     share = ""
     permit: Permit | None = None
+    #: Set if its body names its key or its action, as in a form, and so has to be read before there can be a permit.
+    needs_no_permit_yet = False
     #: While there are rate limits: counts it once more, if it stands for several. Raises RateLimited.
     admit_again: Callable[[], None] | None = None
     #: While reads are audited: adds a line for one of the many files that it reads, with the bytes that it got.
@@ -131,9 +133,11 @@ class Request:
         return self.is_fast or (self.general.content.is_eof() and not self.general.writer.output_size)
 
     async def recheck(self) -> None:
-        """See `Permit.recheck`. The fields of an S3 form, which name its key, are read before there is a permit."""
+        """See `Permit.recheck`. Without a permit it fails, unless the request is known to need none yet."""
         if self.permit is not None:
             await self.permit.recheck()
+        else:
+            assert self.needs_no_permit_yet, "a request has gone on without a permit"
 
 
 class ClientRequest(RequestInternals, web.BaseRequest, Request):  # type: ignore[misc, override]  # read-only there

@@ -83,6 +83,7 @@ class FormUploads:
     async def post(self, request: ClientRequest, parsed: S3Request) -> web.StreamResponse:
         """Store the file of a form. Raises DynafsError."""
         pace = Pace(request.share, self._services.settings.http)
+        request.needs_no_permit_yet = True
         fields, form = await SentForm.read(request, parsed.headers["Content-Type"], pace)
         request.subject.file = fields.get("key", "")
         claim = FormClaim.of(fields)

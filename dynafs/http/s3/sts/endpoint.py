@@ -61,6 +61,7 @@ class StsEndpoint:
         """Return the response. Raises DynafsError."""
         request.dialect = STS
         subject = request.subject
+        request.needs_no_permit_yet = True
         body = await self._body(request)
         fields = _fields(parsed, body)
         name = fields.get("Action", "")
