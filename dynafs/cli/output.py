@@ -23,6 +23,7 @@ from dynafs.errors import (
     Unauthorized,
 )
 from dynafs.errors.counts import counted as counted  # noqa: PLC0414
+from dynafs.errors.messages import message_of as message_of  # noqa: PLC0414
 from dynafs.system import priority_prefix
 
 EXIT_REFUSED = 1
@@ -106,14 +107,6 @@ def exit_code(error: DynafsError | OSError) -> int:
         error, OSError | ServerUnreachable | AnswerUnexpected | RequestInvalid | GaveUp | RestartRefused
     )
     return EXIT_USAGE if is_usage else EXIT_REFUSED
-
-
-def message_of(error: DynafsError | OSError) -> str:
-    """Return the message of an error."""
-    if isinstance(error, DynafsError):
-        return error.message
-    reason = error.strerror or str(error)
-    return f"{error.filename or ''}: {reason[:1].lower()}{reason[1:]}".removeprefix(": ")
 
 
 def details_of(error: DynafsError | OSError) -> list[str]:

@@ -6,9 +6,11 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from dynafs import __version__
 from dynafs.cli.arguments import advertised_host
 from dynafs.cli.options import JsonOption, data_directories, data_directory, directory_path, is_given, shared_options
 from dynafs.cli.output import EXIT_USAGE, fail
+from dynafs.cli.terminal import err, out, print_json
 from dynafs.config import joined
 from dynafs.config.defaults import MACHINE_NODES_MAX, PORT_OFFSET_MAX
 from dynafs.config.imported_store import store_in
@@ -185,9 +187,10 @@ def serve(
     keeps two replicas on two disks, and three on more.
     """
     with loading_modules():
+        from dynafs.cli.nodes.errors import LaunchFailed  # noqa: PLC0415
         from dynafs.cli.nodes.imported import GivenDirectories  # noqa: PLC0415
+        from dynafs.cli.nodes.login import greet  # noqa: PLC0415
         from dynafs.cli.nodes.machine.serving import run_nodes  # noqa: PLC0415
-        from dynafs.cli.nodes.start_check import run_check  # noqa: PLC0415
 
     found = GivenDirectories(data or _directories(context, config))
     data = found.stores
@@ -207,11 +210,30 @@ def serve(
         copies,
     )
     if check:
-        run_check(launch, data, nodes_per_disk, with_peers=True, as_json=as_json)
+        _run_check(launch, data, nodes_per_disk, with_peers=True, as_json=as_json)
     elif as_json:
         fail("dynafs serve has no option --json without --check; log.format sets the format of the log", EXIT_USAGE)
     else:
-        run_nodes(launch, found, nodes_per_disk)
+        try:
+            run_nodes(launch, found, nodes_per_disk, greet)
+        except LaunchFailed as error:
+            fail(str(error), EXIT_USAGE, error.details)
+
+
+def _run_check(launch: "Launch", paths: list[Path], nodes_per_disk: int, *, with_peers: bool, as_json: bool) -> None:
+    """Print the result of the check; exit with an error if it found problems."""
+    from dynafs.cli.nodes.start_check import check_start  # noqa: PLC0415
+
+    found = check_start(launch, paths, nodes_per_disk, with_peers=with_peers)
+    if as_json:
+        print_json(found)
+    for warning in [*found.warnings, *(f"{member} does not answer" for member in found.unreached)]:
+        err.warn(warning)
+    source = launch.config or ", ".join(map(str, paths))
+    if found.problems:
+        fail(f"dynafs {__version__} cannot run with {source}:", EXIT_USAGE, found.problems)
+    if not as_json:
+        out.say(f"dynafs {__version__} can run with {source}")
 
 
 @config_app.command("check")
@@ -237,7 +259,6 @@ def check_config(
     It writes nothing and contacts no other node; `dynafs serve --check` also tries the peers.
     """
     from dynafs.cli.nodes.imported import GivenDirectories  # noqa: PLC0415
-    from dynafs.cli.nodes.start_check import run_check  # noqa: PLC0415
 
     if file and config:
         fail("name the settings file once: as FILE or with --config", EXIT_USAGE)
@@ -257,7 +278,7 @@ def check_config(
         join,
         copies,
     )
-    run_check(launch, data, nodes_per_disk, with_peers=False, as_json=as_json)
+    _run_check(launch, data, nodes_per_disk, with_peers=False, as_json=as_json)
 
 
 def credentials(

@@ -1,8 +1,18 @@
-"""Messages for the errors of commands that work on a node's own files."""
+"""The errors of whatever starts a node or works on its own files."""
 
-from dynafs.cli.output import message_of
+from collections.abc import Sequence
+
 from dynafs.config.obstacles import obstacle_of
 from dynafs.errors import DynafsError
+from dynafs.errors.messages import message_of
+
+
+class LaunchFailed(Exception):
+    """The nodes cannot run. details: further lines, such as each problem or what to do."""
+
+    def __init__(self, message: str, details: Sequence[str] = ()) -> None:
+        super().__init__(message)
+        self.details = details
 
 
 def message_with_advice(error: DynafsError | OSError) -> str:

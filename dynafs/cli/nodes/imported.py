@@ -14,11 +14,10 @@ from dynafs.cli.minio.importing.job import POLL_S, ImportJob, wait_for_import
 from dynafs.cli.minio.importing.room import ELSEWHERE
 from dynafs.cli.minio.importing.server_plan import Root
 from dynafs.cli.minio.importing.state import ImportState, begin_state, read_state, traces_in, write_state
-from dynafs.cli.nodes.errors import message_with_advice
+from dynafs.cli.nodes.errors import LaunchFailed, message_with_advice
 from dynafs.cli.nodes.machine.disks import DiskCalls
 from dynafs.cli.nodes.older_import import has_older_import, mark_before_serving
 from dynafs.cli.nodes.provisioning import Provisions
-from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.config.imported_store import STORE_FOLDER, is_imported, store_in
 from dynafs.config.problems import Problems
 from dynafs.errors import DynafsError, StoreRefused
@@ -103,11 +102,11 @@ def present_state(found: GivenDirectories) -> ImportState | None:
 
 @contextmanager
 def resuming_import(found: GivenDirectories) -> Iterator[None]:
-    """Let the nodes that run in the block complete an import. Exit with an error if they have refused to."""
+    """Let the nodes that run in the block complete an import. Raise LaunchFailed if they have refused to."""
     try:
         state = None if is_supervised() else present_state(found)
     except (DynafsError, OSError) as error:
-        fail(message_with_advice(error), EXIT_USAGE)
+        raise LaunchFailed(message_with_advice(error)) from None
     if state is None or state.phase == "complete":
         yield
         return
@@ -116,11 +115,11 @@ def resuming_import(found: GivenDirectories) -> Iterator[None]:
     signal.signal(FAILED_SIGNAL, lambda *_: has_failed.set())
     yield
     if (state := read_state(found.imported)) is not None and state.refusal:
-        fail(state.refusal[0], EXIT_USAGE, state.refusal[1:])
+        raise LaunchFailed(state.refusal[0], state.refusal[1:])
     if has_failed.is_set():
         message = f"the import has stopped, and {found.imported[0]} cannot be written; the next start resumes it"
         details = ["the event import.stopped in the log has the reason", f"if the disk is full, {ELSEWHERE}"]
-        fail(message, EXIT_USAGE, details)
+        raise LaunchFailed(message, details)
 
 
 def importer_of(data: Path) -> Callable[[Services], Awaitable[None]] | None:

@@ -6,11 +6,13 @@ The node itself never prints a secret, even to a terminal: `docker run -t` provi
 import os
 import shlex
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 
 from dynafs.cli.nodes.first_key import warn_if_refused
 from dynafs.cli.nodes.managed import ManagedDirectory
 from dynafs.cli.nodes.provisioning import provisions_of
+from dynafs.cli.nodes.welcome import login_command
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import err, print_json, print_text, shown
 from dynafs.config.client_addresses import S3_REGION
@@ -18,11 +20,6 @@ from dynafs.config.endpoint import Endpoint, read_endpoint
 from dynafs.errors import DynafsError
 
 OVERRIDING_VARIABLE = "AWS_ENDPOINT_URL_S3"
-
-
-def login_command(data: Path) -> str:
-    """Return the command that shows a node's credentials."""
-    return shlex.join(["dynafs", "credentials", "--data", str(data.absolute())])
 
 
 def greeting(endpoint: Endpoint, data: Path, more: Mapping[str, str] | None = None) -> str:
@@ -38,6 +35,13 @@ def greeting(endpoint: Endpoint, data: Path, more: Mapping[str, str] | None = No
         **(more or {}),
     }
     return "".join(f"  {label:<10}{shown(text)}\n" for label, text in rows.items() if text)
+
+
+def greet(endpoint: Endpoint, data: Path, more: Mapping[str, str], next_step: str) -> None:
+    """Print the greeting if a person is watching."""
+    if os.isatty(1):
+        with suppress(OSError):
+            print_text(f"\n{greeting(endpoint, data, more)}\n{next_step}")
 
 
 def print_credentials(data: Path, *, is_local: bool, as_json: bool) -> None:

@@ -11,14 +11,13 @@ from pathlib import Path
 
 import uvloop
 
-from dynafs.cli.nodes.errors import message_with_advice
+from dynafs.cli.nodes.errors import LaunchFailed, message_with_advice
 from dynafs.cli.nodes.habits import UNUSED_VOLUME_VARIABLE
 from dynafs.cli.nodes.imported import importer_of
 from dynafs.cli.nodes.installed import InstalledVersion
 from dynafs.cli.nodes.interpreter import own_command, own_environment
 from dynafs.cli.nodes.kept_login import login_warnings, remember_login
 from dynafs.cli.nodes.launch import Launch
-from dynafs.cli.nodes.login import greeting, login_command
 from dynafs.cli.nodes.loop_watch import LoopWatch
 from dynafs.cli.nodes.machine.copies import check_single
 from dynafs.cli.nodes.managed import ManagedDirectory
@@ -29,8 +28,7 @@ from dynafs.cli.nodes.own_ports import taken_ports
 from dynafs.cli.nodes.provisioning import is_pending, provision, provisions_of
 from dynafs.cli.nodes.seat import seat_in
 from dynafs.cli.nodes.supervised import SupervisorLink
-from dynafs.cli.output import EXIT_USAGE, fail
-from dynafs.cli.terminal import print_text
+from dynafs.cli.nodes.welcome import Greet, login_command
 from dynafs.cluster.membership.gossip import route_logs
 from dynafs.config import Settings
 from dynafs.config.defaults import PORT_OFFSET_MAX
@@ -47,12 +45,12 @@ from dynafs.runtime import serve as serve_node
 from dynafs.services import Services
 
 
-def run_launch(launch: Launch) -> None:
-    """Run a node until it stops; start it again if it asks for that. Exit with an error if it cannot run."""
+def run_launch(launch: Launch, greet: Greet) -> None:
+    """Run a node until it stops; start it again if it asks for that. Raise LaunchFailed if it cannot run."""
     # Unlike a handler, this lasts through the exec of a restart.
     with suppress(ValueError):  # only the main thread may set it
         signal.signal(signal.SIGHUP, signal.SIG_IGN)
-    settings, warnings = _prepare_or_exit(launch)
+    settings, warnings = _prepare(launch)
     # Other users of the machine must not read what a node writes.
     os.umask(0o077)
     ignore_stderr_failures()
@@ -70,48 +68,48 @@ def run_launch(launch: Launch) -> None:
     if not is_supervised():
         warn_of_memory_limit(settings)
     try:
-        if uvloop.run(_serve(settings, launch)):
+        if uvloop.run(_serve(settings, launch, greet)):
             # The process stays the same, so a supervisor does not notice. An updated package starts with its new code.
             os.execve(sys.executable, own_command(*sys.argv[1:]), own_environment())  # noqa: S606
     except DynafsError as error:
         get_logger().error("node.failed", code=error.code, error=error.message)
-        fail(error.message, EXIT_USAGE)
+        raise LaunchFailed(error.message) from None
     except OSError as error:
         get_logger().error("node.failed", code="os_error", error=str(error))
-        fail(message_with_advice(error), EXIT_USAGE)
+        raise LaunchFailed(message_with_advice(error)) from None
 
 
-def _prepare_or_exit(launch: Launch) -> tuple[Settings, list[str]]:
-    """Return the settings and warnings; print all problems and exit if there are any."""
+def _prepare(launch: Launch) -> tuple[Settings, list[str]]:
+    """Return the settings and warnings. Raises LaunchFailed with all problems."""
     try:
         if launch.data is not None and is_supervised() and seat_in(launch.data) is None:
-            fail(f"{launch.data} no longer holds this node; is its disk mounted?", EXIT_USAGE)
+            raise LaunchFailed(f"{launch.data} no longer holds this node; is its disk mounted?")
         if launch.data is not None and not is_in_use(launch.data):
-            _exit_if_ports_are_taken(launch)
+            _check_ports(launch)
         warnings = check_single(launch)
         return launch.prepare(), warnings
     except ConfigError as error:
-        fail(f"invalid settings in {launch.source}:", EXIT_USAGE, error.problems)
+        raise LaunchFailed(f"invalid settings in {launch.source}:", error.problems) from None
     except (DynafsError, OSError) as error:
-        fail(message_with_advice(error), EXIT_USAGE)
+        raise LaunchFailed(message_with_advice(error)) from None
 
 
-def _exit_if_ports_are_taken(launch: Launch) -> None:
+def _check_ports(launch: Launch) -> None:
     """Check before anything is written: the directory would remember a name that lacks the port offset."""
     if taken := taken_ports(launch.settings()):
         offset = launch.port_offset % PORT_OFFSET_MAX + 1
         advice = f"stop it, or move all four default ports, for example with --port-offset {offset}"
-        fail(f"another process listens on {', '.join(taken)}", EXIT_USAGE, [advice])
+        raise LaunchFailed(f"another process listens on {', '.join(taken)}", [advice])
 
 
-async def _serve(settings: Settings, launch: Launch) -> bool:
+async def _serve(settings: Settings, launch: Launch, greet: Greet) -> bool:
     """Run a node until it stops; return whether to start it again."""
     stopped = asyncio.Event()
     loop = asyncio.get_running_loop()
     for one in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(one, stopped.set)
     managed = None if launch.data is None else ManagedDirectory(launch.data)
-    on_started = _review_login if managed is None else partial(_welcome, managed, is_new=not managed.has_data)
+    on_started = _review_login if managed is None else partial(_welcome, managed, greet, is_new=not managed.has_data)
     alongside = SupervisorLink(stopped.set).admit_local_nodes if is_supervised() else None
     seat = seat_in(launch.data) if launch.data is not None and is_supervised() else None
     check = InstalledVersion(launch, settings).check
@@ -148,7 +146,7 @@ async def _review_login(services: Services) -> None:
     await asyncio.to_thread(remember_login, services.settings)
 
 
-async def _welcome(managed: ManagedDirectory, services: Services, *, is_new: bool) -> None:
+async def _welcome(managed: ManagedDirectory, greet: Greet, services: Services, *, is_new: bool) -> None:
     """Create the first key and buckets, then show how to log in.
 
     is_new: this is the directory's first start.
@@ -173,23 +171,15 @@ async def _welcome(managed: ManagedDirectory, services: Services, *, is_new: boo
     get_logger().info(
         "node.login", console=endpoint.public_url, s3=endpoint.public_s3_url, credentials=login_command(managed.data)
     )
-    tell_terminal(f"\n{greeting(endpoint, managed.data)}\n")
-    if not services.cluster.is_member:
-        _say_how_to_stage(services)
+    greet(endpoint, managed.data, {}, "" if services.cluster.is_member else _how_to_stage(services))
 
 
-def _say_how_to_stage(services: Services) -> None:
+def _how_to_stage(services: Services) -> str:
+    """Log the next step, and return it in words."""
     node = services.settings.node
     # Once a node has been expelled, gossip no longer shows the addresses of newcomers.
     address = ["--address", node.advertise] if services.register.state.keys.is_closed and node.advertise else []
     stage = shlex.join(["dynafs", "ring", "stage", "join", node.name, *address])
     get_logger().info("node.waiting", next=f"{stage}; dynafs ring commit")
     copies = "  dynafs ring stage copies 3    # once there are three nodes\n" if services.ring.n == 1 else ""
-    tell_terminal(f"{node.name} waits to be staged. On a member, run:\n\n  {stage}\n{copies}  dynafs ring commit\n")
-
-
-def tell_terminal(text: str) -> None:
-    """Print a text if a person is watching."""
-    if os.isatty(1):
-        with suppress(OSError):
-            print_text(text)
+    return f"{node.name} waits to be staged. On a member, run:\n\n  {stage}\n{copies}  dynafs ring commit\n"

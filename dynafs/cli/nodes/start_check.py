@@ -20,8 +20,6 @@ from dynafs.cli.nodes.machine.copies import check_single
 from dynafs.cli.nodes.machine.directories import Directories, is_machine
 from dynafs.cli.nodes.own_ports import bind_error
 from dynafs.cli.nodes.provisioning import secret_warnings
-from dynafs.cli.output import EXIT_USAGE, fail, message_of
-from dynafs.cli.terminal import err, out, print_json
 from dynafs.cluster.membership.stored_ring import check_disks, read_ring_file
 from dynafs.config import Settings
 from dynafs.config.path_checks import exists, is_dir
@@ -31,6 +29,7 @@ from dynafs.core.wire.identity import Identity
 from dynafs.core.wire.messages.ring import AskIntroduction
 from dynafs.core.wire.ring import decode_ring_state
 from dynafs.errors import ConfigError, DynafsError, PeerTimeout, PeerUnreachable
+from dynafs.errors.messages import message_of
 from dynafs.http import take_descriptors
 from dynafs.http.connections.certificate import ServerCertificate
 from dynafs.local.observe.events import configure_logs
@@ -75,8 +74,8 @@ class StartCheck(msgspec.Struct):
         return self.latest_wire_version or self.later_wire_version or self.wire_version
 
 
-def run_check(launch: Launch, paths: Sequence[Path], nodes_per_disk: int, *, with_peers: bool, as_json: bool) -> None:
-    """Print the result of the check; exit with an error if it found problems."""
+def check_start(launch: Launch, paths: Sequence[Path], nodes_per_disk: int, *, with_peers: bool) -> StartCheck:
+    """Return the result of the check."""
     configure_logs("error", "auto")
     found = StartCheck(
         __version__, _REPORTED_VERSION_MAX, later_wire_version=LATER_VERSION_MAX, latest_wire_version=WIRE_VERSION
@@ -97,15 +96,7 @@ def run_check(launch: Launch, paths: Sequence[Path], nodes_per_disk: int, *, wit
         found.problems += error.problems
     except (DynafsError, OSError) as error:
         found.problems.append(message_with_advice(error))
-    if as_json:
-        print_json(found)
-    for warning in [*found.warnings, *(f"{member} does not answer" for member in found.unreached)]:
-        err.warn(warning)
-    source = launch.config or ", ".join(map(str, paths))
-    if found.problems:
-        fail(f"dynafs {__version__} cannot run with {source}:", EXIT_USAGE, found.problems)
-    if not as_json:
-        out.say(f"dynafs {__version__} can run with {source}")
+    return found
 
 
 def listening_addresses(settings: Settings) -> list[str]:

@@ -22,12 +22,12 @@ from dynafs.cli.minio.importing.room import Room, full_disk_refusal
 from dynafs.cli.minio.importing.server_plan import Root
 from dynafs.cli.minio.importing.state import IMPORTER, ImportState, read_state, traces_in, write_state
 from dynafs.cli.minio.importing.survey import Finding, PlannedObject, Survey, open_volume
-from dynafs.cli.output import message_of
 from dynafs.core.access.key import ROOT_KEY
 from dynafs.core.files.bucket_fields import CREATED
 from dynafs.core.files.versioning import Versioning
 from dynafs.errors import DynafsError
 from dynafs.errors.counts import counted
+from dynafs.errors.messages import message_of
 from dynafs.local.observe.events import get_logger
 from dynafs.local.observe.supervision import cancel_and_wait
 from dynafs.local.storage.os_errors import FULL_ERRNOS

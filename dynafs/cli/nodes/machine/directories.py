@@ -21,7 +21,6 @@ from dynafs.cli.nodes.machine.inventory import Inventory, check_not_on_root, con
 from dynafs.cli.nodes.machine.probe import DiskProbe
 from dynafs.cli.nodes.managed import KEPT_FILE, MACHINE_FILE, ManagedDirectory
 from dynafs.cli.nodes.seat import Roster, Seat, Volume
-from dynafs.cli.output import message_of
 from dynafs.config.defaults import MACHINE_NODES_MAX, own_address
 from dynafs.config.master_key import check_apart
 from dynafs.config.obstacles import Obstacle, obstacle_of
@@ -31,6 +30,7 @@ from dynafs.core.ring.ring import Ring
 from dynafs.core.ring.survival import domains_of
 from dynafs.core.ring.transition import Step
 from dynafs.errors import ConfigError, DynafsError, StoreRefused
+from dynafs.errors.messages import message_of
 from dynafs.local.certificates.stored import authority_in
 from dynafs.local.observe.service_manager import is_supervised
 from dynafs.local.storage.access import check_access

@@ -10,8 +10,8 @@ import msgspec
 from dynafs.admin.ring_changes.local_nodes import LocalNode
 from dynafs.cli.nodes.machine.directories import Directories, Stock
 from dynafs.cli.nodes.machine.process import NodeProcess
-from dynafs.cli.output import message_of
 from dynafs.config.obstacles import Obstacle
+from dynafs.errors.messages import message_of
 from dynafs.local.observe.events import get_logger
 from dynafs.local.observe.failures import sendable
 from dynafs.local.observe.service_manager import FOUNDING, OPENING, SEEKING, UNSTAGED, StatusReporter, report_end
