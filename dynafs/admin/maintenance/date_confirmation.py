@@ -1,6 +1,6 @@
-"""An operator's word that clocks which have gone back are right (`membership.last_run`).
+"""Lets an operator confirm the date after the clocks have jumped backwards (`membership.last_run`).
 
-The order names the date, so that a command from an old message or a script cannot confirm another one.
+The command must name today's date, so that one from an old message or a script cannot confirm a different day.
 """
 
 from datetime import UTC, datetime

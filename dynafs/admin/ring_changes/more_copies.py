@@ -18,8 +18,8 @@ NAMED_BUCKETS_MAX = 10
 def as_requested(change: Change, state: RingState, first: FirstCopies) -> Change:
     """Return the change to stage for an operator's. Raises ChangeRefused.
 
-    A script may raise the copies that a new machine has raised by itself. It gets a change that keeps them, so that its
-    commit has something to commit.
+    If a new machine has already raised N by itself, a request for that N or a lower one is accepted as a no-op. It is
+    still staged, so that a script's next `ring commit` succeeds.
     """
     n = state.newest.n
     if change.kind != "copies":

@@ -134,7 +134,10 @@ class Steps:
         return self._admitted_s - now_s
 
     def use_share(self, share: float) -> float:
-        """Return the share of its pace that this run gets of what a throttle allows, and show it."""
+        """Return the fraction of its full rate at which this run may go, and record that in its status.
+
+        share: the fraction that the throttle allows. A requested or urgent run gets at least `REQUESTED_SHARE_MIN`.
+        """
         if self.is_requested or (self._allowance is not None and self._allowance.is_urgent):
             share = max(share, REQUESTED_SHARE_MIN)
         self.status.share = round(share, 3)
