@@ -50,8 +50,8 @@ def test_every_command_of_0_2_0_leads_to_a_tool(dev) -> None:
     stress = (
         "page faults growth setup upgrade transfers undo strangers locks containers deploy memory api clients minio"
     )
-    bench = "growth overload ring list policies versions mirror collect idle"
-    others = "cluster test fix screenshots docs sim model races fuzz bench profile lock test-dependencies audit release"
+    bench = "overload policies versions"
+    others = "cluster test fix screenshots docs sim model races fuzz bench lock test-dependencies audit release"
     old = [*(f"test-{name}" for name in stress.split()), *(f"bench-{name}" for name in bench.split()), *others.split()]
     for command in old:
         _, arguments = dev["find_tool"](dev["present_form"]([command, "--seed", "1"]))

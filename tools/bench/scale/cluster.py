@@ -5,10 +5,10 @@ import os
 import shutil
 import sys
 import time
+import urllib.request
 from pathlib import Path
 
 from dynafs.local.storage.directory import BALLAST_FILE, POSITION_FILE
-from tools.bench.job_runs import send
 from tools.bench.peers.refill import census
 from tools.bench.peers.stores import NativeStore
 from tools.bench.scale.fill import fill
@@ -57,6 +57,12 @@ async def _found(store: NativeStore, *, is_coded: bool) -> None:
                 await asyncio.sleep(0.5)
     finally:
         await store.stop()
+
+
+def send(url: str, method: str = "GET") -> bytes:
+    """Return the body of the response."""
+    with urllib.request.urlopen(urllib.request.Request(url, method=method), timeout=120) as answer:
+        return bytes(answer.read())
 
 
 def clone(kept: Path, folder: Path) -> None:

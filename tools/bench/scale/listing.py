@@ -8,10 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import NamedTuple
 
-from tools.bench.job_runs import send
 from tools.bench.machine import cpu_s
 from tools.bench.peers.results import CaseFailed
-from tools.bench.scale.cluster import BUCKETS
+from tools.bench.scale.cluster import BUCKETS, send
 from tools.bench.scale.rows import PREFIXES
 from tools.bench.scale.watch import SHARE, Figures
 
