@@ -4,11 +4,11 @@ import re
 
 import msgspec
 
+from dynafs.api.headers import IDEMPOTENCY_KEY
 from dynafs.errors import RequestInvalid
 from dynafs.http.request import Request
 from dynafs.objects.contents.outcomes import RequestKey
 
-FIELD = "Idempotency-Key"
 KEY_LENGTH_MAX = 255
 #: A string as structured fields have it, or the same without its quotes, as most clients send it.
 _VALUE = re.compile(rf'(?P<quote>"?)(?P<key>[!#-\[\]-~]{{1,{KEY_LENGTH_MAX}}})(?P=quote)')
@@ -21,7 +21,7 @@ def request_key(request: Request, wanted: msgspec.Struct | None = None, part: st
     part: a suffix for the client's key, which tells a request's further writes from its first one.
     Raises RequestInvalid.
     """
-    text = request.headers.get(FIELD)
+    text = request.headers.get(IDEMPOTENCY_KEY)
     if text is None:
         return None
     assert request.caller is not None
@@ -34,6 +34,6 @@ def check_key(text: str) -> str:
     match = _VALUE.fullmatch(text)
     if match is None:
         raise RequestInvalid(
-            FIELD, f"use 1 to {KEY_LENGTH_MAX} visible ASCII characters without quotes, such as a UUID"
+            IDEMPOTENCY_KEY, f"use 1 to {KEY_LENGTH_MAX} visible ASCII characters without quotes, such as a UUID"
         )
     return match["key"]

@@ -6,10 +6,9 @@ its head. Most S3 clients send the body apart from it, some only after 100 Conti
 
 import re
 
-from dynafs.api.headers import CONTEXT, ENCRYPTION, METADATA_PREFIX, SESSION
+from dynafs.api.headers import CONTEXT, ENCRYPTION, IDEMPOTENCY_KEY, METADATA_PREFIX, SESSION
 from dynafs.core.files.version import HEADER_FIELDS
 from dynafs.errors import BodyIncomplete
-from dynafs.http import request_keys
 from dynafs.http.fast_path.header_section import (
     FRAMING_FIELDS,
     KEPT_SIZE_BYTES_MAX,
@@ -22,7 +21,7 @@ from dynafs.http.fields import CHECKED_WRITE_FIELDS, DIGEST_FIELDS, Headers
 _LINE = re.compile(b"PUT " + FILE_LINE)
 _S3_LINE = re.compile(b"(PUT|DELETE) " + S3_LINE)
 _END = b"\r\n\r\n"
-_OPTIONS = {*HEADER_FIELDS, *DIGEST_FIELDS, CONTEXT, ENCRYPTION, SESSION, request_keys.FIELD}
+_OPTIONS = {*HEADER_FIELDS, *DIGEST_FIELDS, CONTEXT, ENCRYPTION, SESSION, IDEMPOTENCY_KEY}
 _NATIVE = SectionParser(
     FRAMING_FIELDS | _OPTIONS | (CHECKED_WRITE_FIELDS - {"if-match", "if-none-match"}), [METADATA_PREFIX]
 )

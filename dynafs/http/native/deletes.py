@@ -8,13 +8,12 @@ from multidict import CIMultiDict
 
 from dynafs.api.deletes import DeleteResult, DeleteResults, FilesToDelete, FileToDelete
 from dynafs.api.errors import ErrorDetail
-from dynafs.api.headers import CONTEXT, SESSION
+from dynafs.api.headers import CONTEXT, IDEMPOTENCY_KEY, SESSION
 from dynafs.core.access import Action
 from dynafs.core.files import FileName, Version
 from dynafs.core.files.history.changes import Purge
 from dynafs.core.wire.session_token import OwnWrite
 from dynafs.errors import DynafsError, RequestInvalid
-from dynafs.http import request_keys
 from dynafs.http.access.conditions import precondition_facts
 from dynafs.http.bucket_errors import with_bucket
 from dynafs.http.deletes import note_failed, note_purged
@@ -48,7 +47,7 @@ class DeleteRoutes:
         # The audit log gets the outcomes instead of the body, which has the same names.
         request.details = None
         request.subject.paths = [one.path for one in call.body.files]
-        for field in (request_keys.FIELD, CONTEXT):
+        for field in (IDEMPOTENCY_KEY, CONTEXT):
             if field in request.headers:
                 raise RequestInvalid(field, "it belongs to one object; send it with a DELETE of that object")
         session = sent_token(request.headers)

@@ -1,9 +1,9 @@
 """Header fields that routes of files and chunks read, for the OpenAPI document."""
 
-from dynafs.api.headers import FORMAT, SPEC_FORMAT
+from dynafs.api.headers import FORMAT, IDEMPOTENCY_KEY, SPEC_FORMAT
 from dynafs.core.files.ranges import RANGE_COUNT_MAX
 from dynafs.core.files.version import HEADER_FIELDS
-from dynafs.http.request_keys import FIELD, KEY_LENGTH_MAX
+from dynafs.http.request_keys import KEY_LENGTH_MAX
 from dynafs.http.routing.route import HeaderField
 from dynafs.http.upload_headers import METADATA_SIZE_BYTES_MAX
 
@@ -41,7 +41,7 @@ SPEC_FORMATS = (
 #: Of writes that may be repeated.
 REPEATABLE = (
     HeaderField(
-        FIELD,
+        IDEMPOTENCY_KEY,
         "with the same value within a day, the same request takes effect once and gets the same result",
         {"type": "string", "pattern": rf"^[!#-\[\]-~]{{1,{KEY_LENGTH_MAX}}}$"},
     ),
