@@ -1,4 +1,4 @@
-"""Keeps the import paths of 1.0.0 working: `dynafs.storage.store` is the very module `dynafs.local.storage.store`."""
+"""Keeps the former import paths working: `dynafs.storage.store` is the very module `dynafs.local.storage.store`."""
 
 import importlib
 import sys
@@ -14,17 +14,27 @@ MOVED = {
     "cluster": ("timing", "membership", "jobs", "admission", "replica", "coordinator"),
     "objects": ("catalog", "events", "contents", "multipart", "gateway", "auditing", "listening"),
 }
+#: {(former package, present package): the modules and packages that have moved there, and kept their names}
+_REGROUPED = {
+    ("cli.minio", "core.access.minio"): "conditions statements translation",
+    ("cli.minio", "from_minio"): "importing",
+    ("cli.minio", "from_minio.users"): "archive intersection keys roles",
+}
 #: {former name of a package or module: its present name}
-ALIASES = {f"dynafs.{name}": f"dynafs.{group}.{name}" for group, names in MOVED.items() for name in names} | {
+ALIASES = {f"dynafs.{name}": f"dynafs.{group}.{name}" for group, names in MOVED.items() for name in names}
+ALIASES |= {
+    f"dynafs.{former}.{name}": f"dynafs.{present}.{name}"
+    for (former, present), names in _REGROUPED.items()
+    for name in names.split()
+}
+ALIASES |= {
     "dynafs.admin.notices.herald": "dynafs.admin.notices.notifier",
-    "dynafs.cli.minio.conditions": "dynafs.core.access.minio.conditions",
-    "dynafs.cli.minio.statements": "dynafs.core.access.minio.statements",
-    "dynafs.cli.minio.translation": "dynafs.core.access.minio.translation",
     "dynafs.cli.nodes.cures": "dynafs.cli.nodes.advice",
     "dynafs.http.fast_path.whole_files": "dynafs.http.download",
     "dynafs.http.native.fast_path": "dynafs.http.native.router",
     "dynafs.http.s3.fast_path_reads": "dynafs.http.s3.fast_path",
     "dynafs.http.s3.fast_path_writes": "dynafs.http.fast_path.request",
+    "dynafs.minio_volume": "dynafs.from_minio.volume",
     "dynafs.mirror.s3.cures": "dynafs.mirror.s3.advice",
     "dynafs.services.ground": "dynafs.services.dependencies",
 }

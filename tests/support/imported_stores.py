@@ -3,18 +3,18 @@
 import msgspec
 import pytest
 
-from dynafs.cli.minio.importing import job
-from dynafs.cli.minio.importing.changes import survey_as_imported
-from dynafs.cli.minio.importing.job import ImportJob
-from dynafs.cli.minio.importing.ledger import LEDGER_FILE
-from dynafs.cli.minio.importing.report import REPORT_FILE, SKIP_VARIABLE
-from dynafs.cli.minio.importing.server_plan import Root
-from dynafs.cli.minio.importing.state import IMPORTER, ImportState, begin_state, read_state, write_state
-from dynafs.cli.minio.importing.survey import open_volume
 from dynafs.client import DynafsClient
 from dynafs.config.endpoint import ENDPOINT_FILE, MANAGED_FOLDER, Endpoint
-from dynafs.minio_volume.first_choice import FirstVolume
-from dynafs.minio_volume.volume import bucket_folders
+from dynafs.from_minio.importing import job
+from dynafs.from_minio.importing.changes import survey_as_imported
+from dynafs.from_minio.importing.job import ImportJob
+from dynafs.from_minio.importing.ledger import LEDGER_FILE
+from dynafs.from_minio.importing.report import REPORT_FILE, SKIP_VARIABLE
+from dynafs.from_minio.importing.server_plan import Root
+from dynafs.from_minio.importing.state import IMPORTER, ImportState, begin_state, read_state, write_state
+from dynafs.from_minio.importing.survey import open_volume
+from dynafs.from_minio.volume.first_choice import FirstVolume
+from dynafs.from_minio.volume.volume import bucket_folders
 from tests.support.cli.in_process import dynafs
 
 

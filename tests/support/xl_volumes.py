@@ -9,10 +9,10 @@ from uuid import UUID, uuid4
 
 import msgspec
 
-from dynafs.minio_volume.highway_hash import highway_hash
-from dynafs.minio_volume.packed import Cursor
-from dynafs.minio_volume.reed_solomon import shard_from
-from dynafs.minio_volume.xl_tree import XlTree
+from dynafs.from_minio.volume.highway_hash import highway_hash
+from dynafs.from_minio.volume.packed import Cursor
+from dynafs.from_minio.volume.reed_solomon import shard_from
+from dynafs.from_minio.volume.xl_tree import XlTree
 
 if sys.version_info >= (3, 14):
     from compression import zstd

@@ -8,13 +8,13 @@ import typer
 
 from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.minio.archive import ArchiveInvalid, read_archive
-from dynafs.cli.minio.keys import KeyImport
-from dynafs.cli.minio.roles import RoleImport
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import out
 from dynafs.config.user_files import user_path
 from dynafs.core.access.missing_buckets import NO_BUCKET
+from dynafs.from_minio.users.archive import ArchiveInvalid, read_archive
+from dynafs.from_minio.users.keys import KeyImport
+from dynafs.from_minio.users.roles import RoleImport
 
 
 class Report(msgspec.Struct, frozen=True):

@@ -10,10 +10,6 @@ from functools import partial
 from pathlib import Path
 from threading import Event
 
-from dynafs.cli.minio.importing.job import POLL_S, ImportJob, wait_for_import
-from dynafs.cli.minio.importing.room import ELSEWHERE
-from dynafs.cli.minio.importing.server_plan import Root
-from dynafs.cli.minio.importing.state import ImportState, begin_state, read_state, traces_in, write_state
 from dynafs.cli.nodes.errors import LaunchFailed, message_with_advice
 from dynafs.cli.nodes.machine.disks import DiskCalls
 from dynafs.cli.nodes.older_import import has_older_import, mark_before_serving
@@ -21,10 +17,14 @@ from dynafs.cli.nodes.provisioning import Provisions
 from dynafs.config.imported_store import STORE_FOLDER, is_imported, store_in
 from dynafs.config.problems import Problems
 from dynafs.errors import DynafsError, StoreRefused
+from dynafs.from_minio.importing.job import POLL_S, ImportJob, wait_for_import
+from dynafs.from_minio.importing.room import ELSEWHERE
+from dynafs.from_minio.importing.server_plan import Root
+from dynafs.from_minio.importing.state import ImportState, begin_state, read_state, traces_in, write_state
+from dynafs.from_minio.volume.model import SYSTEM
 from dynafs.local.observe.service_manager import is_supervised
 from dynafs.local.storage.directory import is_in_use
 from dynafs.local.storage.first_start import was_used
-from dynafs.minio_volume.model import SYSTEM
 from dynafs.services import Services
 
 #: Internal: the data directories with the state of an incomplete import. The node of the first carries it out.

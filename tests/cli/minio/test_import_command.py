@@ -5,9 +5,9 @@ import json
 import pytest
 
 from dynafs.api.spec import BucketSpec, KeySpec, Spec
-from dynafs.cli.minio.archive import SIZE_BYTES_MAX
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
+from dynafs.from_minio.users.archive import SIZE_BYTES_MAX
 from tests.support.cli.in_process import dynafs
 from tests.support.cli.minio_exports import REAL, changed
 

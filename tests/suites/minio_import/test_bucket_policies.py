@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import pytest
 from botocore.exceptions import ClientError
 
-from dynafs.cli.minio.importing.state import read_state, write_state
+from dynafs.from_minio.importing.state import read_state, write_state
 from tests.support.marked_buckets import HIDE, NO_LISTING, READ_ALL, policy, statement
 from tests.support.minio_volumes import minio_program
 from tests.support.releases import release

@@ -9,9 +9,9 @@ from datetime import UTC, datetime
 import pytest
 from botocore.exceptions import ClientError
 
-from dynafs.cli.minio.importing.report import SKIP_VARIABLE
-from dynafs.cli.minio.importing.state import ImportState, begin_state
-from dynafs.cli.minio.importing.versions import RANDOM_VARIABLE
+from dynafs.from_minio.importing.report import SKIP_VARIABLE
+from dynafs.from_minio.importing.state import ImportState, begin_state
+from dynafs.from_minio.importing.versions import RANDOM_VARIABLE
 from tests.support.minio_volumes import copied_volume, flip, minio_program, stopped_long_ago
 from tools.stress.migration.answers import answers_of, differences
 from tools.stress.migration.servers import DYNAFS, ServerEnded, dynafs_on, files_of_minio, minio_on

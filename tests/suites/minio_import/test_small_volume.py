@@ -10,10 +10,10 @@ import urllib.request
 import pytest
 from botocore.exceptions import ClientError
 
-from dynafs.cli.minio.importing.report import REPORT_FILE, SKIP_VARIABLE
-from dynafs.cli.minio.importing.state import read_state, write_state
 from dynafs.config.endpoint import read_endpoint
 from dynafs.config.imported_store import STATE_FILE
+from dynafs.from_minio.importing.report import REPORT_FILE, SKIP_VARIABLE
+from dynafs.from_minio.importing.state import read_state, write_state
 from tests.support.minio_volumes import flip
 from tests.support.ports import free_port
 from tools.stress.migration.old_formats import FsVolume

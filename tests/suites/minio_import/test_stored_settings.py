@@ -10,8 +10,8 @@ import urllib3
 from minio import MinioAdmin
 from minio.credentials import StaticProvider
 
-from dynafs.minio_volume import Volume
-from dynafs.minio_volume.highway_hash import highway_hash
+from dynafs.from_minio.volume import Volume
+from dynafs.from_minio.volume.highway_hash import highway_hash
 from tests.support.minio_config import attached, sealed, settings, user, volume_with
 from tests.support.minio_volumes import minio_program
 from tests.support.ports import free_port

@@ -1,8 +1,8 @@
 """MinIO policies, and the rights that an import makes of them."""
 
-from dynafs.cli.minio.archive import read_archive
-from dynafs.cli.minio.keys import KeyImport
 from dynafs.core.access import AccessKey
+from dynafs.from_minio.users.archive import read_archive
+from dynafs.from_minio.users.keys import KeyImport
 from tests.support.cli.minio_exports import changed
 
 

@@ -12,8 +12,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from dynafs.cli.minio.importing.state import read_state
 from dynafs.config.imported_store import STORE_FOLDER
+from dynafs.from_minio.importing.state import read_state
 from tools.bench.programs import conda_program
 from tools.stress.disk_limits import EXT4_IOC_SHUTDOWN, SHUTDOWN_WITHOUT_FLUSH
 from tools.stress.migration.answers import answers_of, differences

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from dynafs.minio_volume.packed import Cursor
+from dynafs.from_minio.volume.packed import Cursor
 
 if sys.version_info >= (3, 14):
     from compression import zstd

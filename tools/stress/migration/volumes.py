@@ -7,8 +7,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from dynafs.cli.minio.importing.report import REPORT_FILE
 from dynafs.config.imported_store import STORE_FOLDER
+from dynafs.from_minio.importing.report import REPORT_FILE
 from tools.bench.programs import conda_program
 from tools.stress.clients.installation import SYSTEM_PATH, install_from_conda
 from tools.stress.clients.shell import Shell

@@ -23,10 +23,10 @@ from dynafs.config.user_files import user_path
 from dynafs.core.files.name import check_bucket
 from dynafs.core.ring.names import excerpt
 from dynafs.errors import DynafsError, StoreRefused
+from dynafs.from_minio.volume.drives import expanded
 from dynafs.local.storage.directory import SETTINGS_FILE, is_ours
 from dynafs.local.storage.first_start import check_first_start
 from dynafs.local.storage.other_stores import check_no_other_store
-from dynafs.minio_volume.drives import expanded
 
 
 def directories_of(found: Translation, arguments: Sequence[str]) -> list[Path]:

@@ -9,11 +9,6 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from dynafs.cli.minio.importing.report import ImportRefused, Report
-from dynafs.cli.minio.importing.room import Room
-from dynafs.cli.minio.importing.server_plan import is_slow_to_open
-from dynafs.cli.minio.importing.state import IMPORTER, ImportState, begin_state, read_state
-from dynafs.cli.minio.importing.survey import Survey, open_volume
 from dynafs.cli.minio.server.credentials import root_in
 from dynafs.cli.minio.server.translation import Translation
 from dynafs.cli.nodes.imported import GivenDirectories
@@ -24,11 +19,16 @@ from dynafs.config.imported_store import STORE_FOLDER
 from dynafs.config.path_checks import exists
 from dynafs.core.ring.survival import domains_of
 from dynafs.errors import DynafsError
+from dynafs.from_minio.importing.report import ImportRefused, Report
+from dynafs.from_minio.importing.room import Room
+from dynafs.from_minio.importing.server_plan import is_slow_to_open
+from dynafs.from_minio.importing.state import IMPORTER, ImportState, begin_state, read_state
+from dynafs.from_minio.importing.survey import Survey, open_volume
+from dynafs.from_minio.volume import Unreadable, Volume
+from dynafs.from_minio.volume.model import SYSTEM
+from dynafs.from_minio.volume.volume import bucket_folders
 from dynafs.local.storage.first_start import check_first_start, was_used
 from dynafs.local.storage.other_stores import check_no_other_store
-from dynafs.minio_volume import Unreadable, Volume
-from dynafs.minio_volume.model import SYSTEM
-from dynafs.minio_volume.volume import bucket_folders
 
 #: No health check is answered before the node listens, so the node walks the rest of a larger volume.
 FIRST_LOOK_S = 2.0

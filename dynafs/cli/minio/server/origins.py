@@ -5,14 +5,14 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from dynafs.cli.minio.importing.server_plan import Root, stored_origins
-from dynafs.cli.minio.importing.state import read_state
 from dynafs.cli.minio.server.credentials import root_in
 from dynafs.cli.minio.server.translation import Translation
 from dynafs.cli.nodes.imported import GivenDirectories
 from dynafs.cli.nodes.managed import ManagedDirectory
 from dynafs.errors import StoreRefused
-from dynafs.minio_volume import Unreadable, Volume
+from dynafs.from_minio.importing.server_plan import Root, stored_origins
+from dynafs.from_minio.importing.state import read_state
+from dynafs.from_minio.volume import Unreadable, Volume
 
 _VARIABLE = "DYNAFS_S3_ALLOWED_ORIGINS"
 

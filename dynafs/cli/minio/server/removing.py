@@ -5,18 +5,18 @@ from pathlib import Path
 from typing import NamedTuple
 
 from dynafs.cli.connection import Connection
-from dynafs.cli.minio.importing.removal import Removal
-from dynafs.cli.minio.importing.report import ImportRefused
-from dynafs.cli.minio.importing.running_minio import MinioWatch
-from dynafs.cli.minio.importing.state import read_state, write_state
-from dynafs.cli.minio.importing.verification import Verification
 from dynafs.cli.minio.server.credentials import root_in
 from dynafs.cli.minio.server.old_volume import located
 from dynafs.cli.minio.server.translator import translate_root
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, message_of
 from dynafs.cli.terminal import out
 from dynafs.errors.counts import counted
-from dynafs.minio_volume.model import SYSTEM
+from dynafs.from_minio.importing.removal import Removal
+from dynafs.from_minio.importing.report import ImportRefused
+from dynafs.from_minio.importing.running_minio import MinioWatch
+from dynafs.from_minio.importing.state import read_state, write_state
+from dynafs.from_minio.importing.verification import Verification
+from dynafs.from_minio.volume.model import SYSTEM
 
 _GUIDE = "from-minio.md#remove-minios-files in the manual"
 

@@ -1,0 +1,68 @@
+"""Finds out whether MinIO has changed its volume since the import."""
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from dynafs.from_minio.importing.fingerprints import Fingerprint
+from dynafs.from_minio.importing.ledger import Ledger, seen
+from dynafs.from_minio.importing.report import Report
+from dynafs.from_minio.importing.server_plan import Root
+from dynafs.from_minio.importing.state import IMPORTER, ImportState
+from dynafs.from_minio.importing.survey import Finding, PlannedObject, Survey, open_volume
+from dynafs.from_minio.importing.users_1_1_0 import users_as_in_1_1_0
+from dynafs.from_minio.volume import Stray
+from dynafs.from_minio.volume.first_choice import FirstVolume
+
+
+def changes_in(survey: Survey, state: ImportState) -> str:
+    """After its walk, return a fingerprint of a volume that differs from the imported one; else an empty string."""
+    found = survey.fingerprint.text
+    if state.server is None:
+        return "" if found == state.fingerprint else found
+    of_server = survey.server.changes_since(state.server)
+    if found == state.fingerprint and not of_server:
+        return ""
+    both = Fingerprint()
+    both.add(found, of_server)
+    return both.text
+
+
+def survey_as_imported(state: ImportState, root: Root) -> Survey:
+    """Return a survey that reads the volume as the import has, or as the removal has. Raises ImportRefused."""
+    if state.importer == IMPORTER or state.is_removing:
+        return Survey(open_volume(state.paths), root, Report())
+    volume = open_volume(state.paths, FirstVolume)
+    fingerprint = Fingerprint()
+    if users := users_as_in_1_1_0(volume):
+        fingerprint.add(users)
+    return Survey(volume, root, Report(), fingerprint)
+
+
+class ChangeCheck:
+    """What a start checks. Once the removal has begun, only additions count: the operator may delete what it keeps."""
+
+    def __init__(self, stores: Sequence[Path], state: ImportState, root: Root) -> None:
+        """Raise ImportRefused."""
+        self._state = state
+        self._ledger = Ledger.read(stores) if state.is_removing else None
+        self._additions = Fingerprint()
+        self.survey = survey_as_imported(state, root)
+
+    def findings(self) -> Iterator[Finding]:
+        """Walk the volume."""
+        for found in self.survey.findings():
+            entry = found.entry if isinstance(found, PlannedObject) else found
+            if self._ledger is not None and not isinstance(entry, Stray) and entry.files:
+                for version in entry.versions:
+                    if seen(entry.path, version.id, version.modified_ns) not in self._ledger:
+                        self._additions.add(entry.path.encode(errors="surrogateescape"), version.modified_ns)
+            yield found
+
+    @property
+    def changes(self) -> str:
+        """After the walk, a fingerprint of the changes; empty if there are none."""
+        if self._ledger is not None:
+            return "" if self._additions.text == Fingerprint().text else self._additions.text
+        # A volume whose buckets were removed by hand has nothing that the store could hide.
+        is_emptied = not self.survey.buckets and bool(self._state.folders)
+        return "" if is_emptied else changes_in(self.survey, self._state)

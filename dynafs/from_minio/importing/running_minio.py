@@ -1,0 +1,65 @@
+"""Looks for signs that MinIO is running on some drives. Only in the layout `fs` does it hold a lock."""
+
+import os
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from itertools import islice
+from pathlib import Path
+
+from dynafs.from_minio.importing.report import ImportRefused
+from dynafs.from_minio.importing.state import traces_in
+from dynafs.from_minio.volume.drives import expanded
+from dynafs.from_minio.volume.volume import last_write_s
+
+#: An idle MinIO tests each drive with a write every 15 seconds.
+QUIET_S = 20.0
+POLL_S = 0.2
+DRIVES_MAX = 1024
+_PROGRAMS = ("minio", "silo")
+
+
+class MinioWatch:
+    """Watches some drives from its creation on. Its methods raise ImportRefused."""
+
+    def __init__(self, drives: Sequence[Path]) -> None:
+        self._drives = drives
+        self._traces = traces_in(drives)
+        self.has_volume = bool(self._traces)
+
+    def check(self) -> None:
+        """Refuse if a visible process serves the drives, or if something has written to them."""
+        for process in Path("/proc").glob("[0-9]*"):
+            if _serves(process, self._drives):
+                raise ImportRefused(f"MinIO is running on this volume, as process {process.name}; stop it first")
+        if traces_in(self._drives) != self._traces:
+            raise ImportRefused("MinIO is using the volume; stop it, and run this again")
+
+    def quiet_in_s(self) -> float:
+        """Return how long it still takes to rule out an idle MinIO, as in another container."""
+        latest_s = max(map(last_write_s, self._drives))
+        return min(max(latest_s + QUIET_S - time.time(), 0), QUIET_S)
+
+    def watch(self, time_s: float) -> None:
+        """Check for some time."""
+        deadline_s = time.monotonic() + time_s
+        while time.monotonic() < deadline_s and traces_in(self._drives) == self._traces:
+            time.sleep(POLL_S)
+        self.check()
+
+
+def _serves(process: Path, drives: Sequence[Path]) -> bool:
+    with suppress(OSError):
+        program, *words = os.fsdecode((process / "cmdline").read_bytes()).split("\0")
+        if Path(program).name in _PROGRAMS and "server" in words:
+            names = islice((name for word in filter(None, words) for name in expanded(word)), DRIVES_MAX)
+            # The process may be in a container, and have other paths for the drives.
+            paths = (f"{process}/{'root' if name.startswith('/') else 'cwd'}/{name}" for name in names)
+            return any(_is_same(path, drive) for path in paths for drive in drives)
+    return False
+
+
+def _is_same(path: str, drive: Path) -> bool:
+    with suppress(OSError):
+        return drive.samefile(path)
+    return False

@@ -1,0 +1,111 @@
+"""How far an import has got. Each data directory has a copy, and the one with the highest revision counts."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Literal
+
+import msgspec
+
+from dynafs.config.imported_store import STATE_FILE
+from dynafs.config.obstacles import reason_of
+from dynafs.errors import StoreRefused
+from dynafs.from_minio.importing.server_plan import ServerRecord
+from dynafs.from_minio.volume.volume import traces_of_use
+from dynafs.local.storage.directory import make_durably, write_durably
+
+#: The `importer` of the imports that this release begins.
+IMPORTER = 2
+
+
+class ImportState(msgspec.Struct, frozen=True, kw_only=True):
+    """The state of an import.
+
+    phase: "checking" while a start finds out whether MinIO has changed the volume since the import.
+    drives: MinIO's drives.
+    is_in_place: whether the store is in those drives.
+    folders: those that the drives had at the import. They make no buckets.
+    importer: 1 for the import of release 1.1.0, which could miss versions, and did not mark its buckets.
+    fingerprint: of the imported objects and buckets; empty until the first of them is written.
+    server: of the imported users and settings of the server. Importer 1 has them in `fingerprint`.
+    is_audited: whether a removal or its dry run has passed, so that the operator knows what importer 1 has missed.
+    traces: the `traces_of_use` of the drives when they last had that fingerprint, or the ignored one.
+    ignored: the fingerprint of later changes that the operator has chosen to go without.
+    skipped_count: the objects, settings and users that were not imported.
+    refusal: why the last start has stopped, as a message and its details.
+    is_removing: whether the removal of MinIO's files has begun. It stays set.
+    doubts: why the store may lack something of .minio.sys, as far as the removal has found out.
+    removing: the folders whose removal release 1.1.0 has begun, and not ended.
+    """
+
+    revision: int = 0
+    phase: Literal["importing", "checking", "complete"] = "complete"
+    drives: list[str] = []
+    is_in_place: bool = False
+    folders: list[str] = []
+    importer: int = 1
+    fingerprint: str = ""
+    server: ServerRecord | None = None
+    is_audited: bool = False
+    traces: list[str] = []
+    ignored: str = ""
+    skipped_count: int = 0
+    refusal: list[str] = []
+    is_removing: bool = False
+    doubts: list[str] = []
+    removing: list[str] = []
+
+    @property
+    def paths(self) -> list[Path]:
+        """The drives."""
+        return [Path(one) for one in self.drives]
+
+    @property
+    def needs_audit(self) -> bool:
+        """Whether MinIO's files may have versions that the import has missed, and no dry run has shown otherwise."""
+        return self.importer < IMPORTER and not self.is_audited and bool(traces_in(self.paths))
+
+
+def traces_in(drives: Sequence[Path]) -> list[str]:
+    """Return the `traces_of_use` of those drives that still have MinIO's files."""
+    return [trace for trace in map(traces_of_use, drives) if trace]
+
+
+def read_state(stores: Sequence[Path]) -> ImportState | None:
+    """Return the state in some data directories, None if they have none. Raises StoreRefused if no copy is readable."""
+    states = []
+    problem = ""
+    for path in (store / STATE_FILE for store in stores):
+        try:
+            states.append(msgspec.json.decode(path.read_bytes(), type=ImportState))
+        except (FileNotFoundError, NotADirectoryError):
+            continue
+        except OSError as error:
+            problem = f"{path} cannot be read: {reason_of(error)}"
+        except (msgspec.DecodeError, UnicodeError) as error:
+            problem = f"{path} is damaged: {error}; restore it, or if the import was complete, write {{}} into it"
+    if problem and not states:
+        raise StoreRefused(problem)
+    return max(states, key=lambda state: state.revision, default=None)
+
+
+def write_state(stores: Sequence[Path], state: ImportState, **changes: object) -> ImportState:
+    """Store a changed state, and return it. Raises OSError unless the first directory has it.
+
+    The others may be missing or failing; a machine runs without such disks.
+    """
+    state = msgspec.structs.replace(state, revision=state.revision + 1, **changes)
+    text = msgspec.json.format(msgspec.json.encode(state)) + b"\n"
+    write_durably(stores[0] / STATE_FILE, text)
+    for store in stores[1:]:
+        with suppress(OSError):
+            write_durably(store / STATE_FILE, text)
+    return state
+
+
+def begin_state(stores: Sequence[Path], state: ImportState) -> ImportState:
+    """Create the data directories that are missing, and store the state in all. Raises OSError."""
+    for store in stores:
+        make_durably(store)
+        make_durably((store / STATE_FILE).parent)
+    return write_state(stores, state)

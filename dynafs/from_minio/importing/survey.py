@@ -1,0 +1,189 @@
+"""One walk of a volume: what it becomes, what must be refused, how large it is, and its fingerprint."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from dynafs.api.sizes import human_size
+from dynafs.core.files import FileName
+from dynafs.errors import NameInvalid
+from dynafs.errors.counts import counted
+from dynafs.from_minio.importing.accounts import Accounts, Fate
+from dynafs.from_minio.importing.buckets import UNKNOWN_BUCKET, BucketPlan, plan_bucket
+from dynafs.from_minio.importing.fingerprints import Fingerprint, comparable
+from dynafs.from_minio.importing.report import ImportRefused, Report, subject_of
+from dynafs.from_minio.importing.server_plan import Root, ServerPlan
+from dynafs.from_minio.importing.versions import PlannedVersion, header_notes, plan_versions
+from dynafs.from_minio.volume import Entry, StoredVersion, Stray, Unreadable, Volume
+from dynafs.from_minio.volume.model import LOST_AND_FOUND, NULL_ID
+from dynafs.from_minio.volume.plain_walk import files_below
+from dynafs.from_minio.volume.settings import bucket_settings
+from dynafs.from_minio.volume.volume import bucket_folders
+
+_ALWAYS_NOTED = {
+    "going back": "MinIO still runs on this volume, but does not see what dynafs has written or deleted",
+    "keys that begin with a slash": "MinIO has stored /a as a. dynafs keeps the slash, so remove it in the client",
+    "other differences": "see reference/minio.md in the manual",
+}
+
+
+class PlannedObject(NamedTuple):
+    """An object with its versions, oldest first."""
+
+    name: FileName
+    versions: list[PlannedVersion]
+    entry: Entry
+
+    @property
+    def refused_count(self) -> int:
+        """How many of its versions are known to be refused before their contents are read."""
+        return sum(bool(one.obstacle) for one in self.versions)
+
+
+#: An object that can be written, one of which nothing can, or a file that is none.
+Finding = PlannedObject | Entry | Stray
+
+
+def open_volume(drives: Sequence[Path], kind: type[Volume] = Volume) -> Volume:
+    """Return the volume on some drives. Raises ImportRefused."""
+    try:
+        return kind(drives)
+    except Unreadable as error:
+        raise _unreadable(error) from None
+
+
+def _unreadable(error: Unreadable) -> ImportRefused:
+    return ImportRefused(f"MinIO's volume cannot be read: {error}")
+
+
+class Survey:
+    """Reads a volume's settings and users at once, and its objects during `findings`. The totals grow meanwhile.
+
+    fingerprint: of the buckets and objects that clients see. A start of MinIO or a lost drive does not change it.
+    """
+
+    def __init__(self, volume: Volume, root: Root, report: Report, fingerprint: Fingerprint | None = None) -> None:
+        """Raise ImportRefused if the drives cannot be listed."""
+        try:
+            self._folders = volume.folders()
+        except Unreadable as error:
+            raise _unreadable(error) from None
+        self.volume = volume
+        #: for each bucket, when it got its first version with an id, and its last null version
+        self._first_ids_ms: dict[str, int] = {}
+        self._last_nulls_ms: dict[str, int] = {}
+        self._report = report
+        self.fingerprint = fingerprint or Fingerprint()
+        self.accounts = Accounts()
+        self.version_count = self.size_bytes = 0
+        self._check_drives()
+        self.server = ServerPlan(volume, root, report)
+        self.keys = self.server.keys
+        self.buckets = {name: self._plan_bucket(name) for name, is_bucket in self._folders.items() if is_bucket}
+
+    @property
+    def summary(self) -> str:
+        """What can be imported, in words."""
+        versions = f"{counted(self.version_count, 'version')} of {human_size(self.size_bytes)}"
+        return f"{counted(len(self.buckets), 'bucket')}, {versions}, {counted(len(self.keys), 'access key')}"
+
+    @property
+    def versioned_since_ms(self) -> dict[str, int]:
+        """For each bucket with version ids, the time from which on its versioning is known to have been enabled."""
+        return {name: max(first, self._last_nulls_ms.get(name, 0) + 1) for name, first in self._first_ids_ms.items()}
+
+    def findings(self) -> Iterator[Finding]:
+        """Yield all that the buckets' folders have, and report what is not carried."""
+        for folder, is_bucket in self._folders.items():
+            if not is_bucket:
+                self._report.leave_out(f"bucket {folder}", "enough sound drives lack it, so it was deleted")
+            for found in self.volume.contents(folder):
+                yield self._note_stray(found) if isinstance(found, Stray) else self._plan_object(found, folder)
+        for drive in self.volume.layout.unusable:
+            with suppress(OSError):
+                for file in (one for folder in bucket_folders(drive) for one in files_below(drive, folder)):
+                    self.accounts.files[Fate.UNPLACED] += 1
+                    yield Stray(file.path)
+
+    def _check_drives(self) -> None:
+        volume = self.volume
+        report = self._report
+        for subject, text in _ALWAYS_NOTED.items():
+            report.note(subject, text)
+        for reason in volume.layout.unusable.values():
+            report.note("a drive is left out", reason)
+        for drive in sorted(volume.layout.healing):
+            report.note(str(drive), "MinIO is still healing this drive, so what it lacks counts as unknown")
+        for gap in volume.gaps():
+            report.refuse("the objects on missing drives", f"{gap}; name all drives of the server")
+        if volume.has_uploads():
+            report.note("incomplete multipart uploads", "they are not carried; clients must begin them again")
+
+    def _plan_bucket(self, name: str) -> BucketPlan:
+        try:
+            settings = bucket_settings(self.volume, name)
+        except Unreadable as error:
+            self._report.refuse(f"the settings of bucket {name}", str(error))
+            return UNKNOWN_BUCKET
+        # A bucket without settings counts only with its objects: MinIO takes any folder for one.
+        if documents := settings.documents:
+            self.fingerprint.add(name, [*map(comparable, documents)])
+        return plan_bucket(name, settings, self._report)
+
+    def _note_stray(self, stray: Stray) -> Stray:
+        reason = (
+            "a failed write of MinIO has left this file" if stray.is_leftover else "this file is no object of MinIO"
+        )
+        self._report.leave_out(stray.path, reason)
+        self.accounts.add_stray(stray)
+        return stray
+
+    def _plan_object(self, entry: Entry, bucket: str) -> PlannedObject | Entry:
+        report = self._report
+        for one in entry.left_out:
+            report.leave_out(subject_of(entry.path, one.id), one.why.value)
+        for problem in () if entry.obstacle else entry.unread.values():
+            report.leave_out(f"one drive's copy of {entry.path}", f"the other drives decide, since {problem}")
+        if not (entry.versions or entry.obstacle):
+            self.accounts.add(entry, 0)
+            return entry
+        if bucket not in self.buckets:
+            return self._refuse(entry, "too few drives have its bucket, but too few are sound to rule it out")
+        versions = [(one.id, one.modified_ns, one.size_bytes, one.headers) for one in entry.versions]
+        self.fingerprint.add(entry.path.encode(errors="surrogateescape"), versions)
+        if entry.path == f"{bucket}/{LOST_AND_FOUND}" and not (entry.files or entry.versions):
+            report.leave_out(entry.path, f"it belongs to the file system: {entry.obstacle}")
+            return Entry(entry.path)
+        try:
+            name = FileName.parse(*entry.path.partition("/")[::2])
+        except NameInvalid as error:
+            return self._refuse(entry, entry.obstacle or error.message)
+        if entry.obstacle:
+            return self._refuse(entry, entry.obstacle)
+        planned = PlannedObject(name, list(plan_versions(name, entry.versions, self.buckets[bucket])), entry)
+        for version in planned.versions:
+            if version.obstacle:
+                report.refuse(subject_of(name, version.source.id), version.obstacle)
+            else:
+                self._count(name, version.source)
+        self.accounts.add(entry, planned.refused_count)
+        return planned
+
+    def _refuse(self, entry: Entry, reason: str) -> Entry:
+        self._report.refuse(entry.path, reason)
+        self.accounts.add(entry, len(entry.versions))
+        return entry._replace(obstacle=reason)
+
+    def _count(self, name: FileName, source: StoredVersion) -> None:
+        for note in source.notes:
+            self._report.note(subject_of(name, source.id), note)
+        for note in header_notes(source):
+            self._report.note_once(f"bucket {name.bucket}", note, example=name.path)
+        if not source.has_digest:
+            self._report.note(str(name), "it has no checksum, so it is copied without verification")
+        self.version_count += 1
+        self.size_bytes += source.size_bytes
+        times, pick = (self._last_nulls_ms, max) if source.id == NULL_ID else (self._first_ids_ms, min)
+        time_ms = max(source.modified_ns // 1_000_000, 1)
+        times[name.bucket] = pick(times.get(name.bucket, time_ms), time_ms)
