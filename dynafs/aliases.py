@@ -19,6 +19,11 @@ _REGROUPED = {
     ("cli.minio", "core.access.minio"): "conditions statements translation",
     ("cli.minio", "from_minio"): "importing",
     ("cli.minio", "from_minio.users"): "archive intersection keys roles",
+    ("cli.nodes", "launch"): (
+        "advice chosen_host enrollment errors habits idle_cores imported installed interpreter kept_login loop_watch "
+        "machine managed memory origins own_ports provisioning seat serving shared_disks start_check supervised "
+        "dev_certificate dev_s3 dev_settings"
+    ),
 }
 #: {former name of a package or module: its present name}
 ALIASES = {f"dynafs.{name}": f"dynafs.{group}.{name}" for group, names in MOVED.items() for name in names}
@@ -29,12 +34,15 @@ ALIASES |= {
 }
 ALIASES |= {
     "dynafs.admin.notices.herald": "dynafs.admin.notices.notifier",
-    "dynafs.cli.nodes.cures": "dynafs.cli.nodes.advice",
+    "dynafs.cli.nodes.cures": "dynafs.launch.advice",
     "dynafs.http.fast_path.whole_files": "dynafs.http.download",
     "dynafs.http.native.fast_path": "dynafs.http.native.router",
     "dynafs.http.s3.fast_path_reads": "dynafs.http.s3.fast_path",
     "dynafs.http.s3.fast_path_writes": "dynafs.http.fast_path.request",
     "dynafs.minio_volume": "dynafs.from_minio.volume",
+    "dynafs.cli.nodes.launch": "dynafs.launch.options",
+    "dynafs.member_finder": "dynafs.launch.member_finder",
+    "dynafs.runtime": "dynafs.launch.runtime",
     "dynafs.mirror.s3.cures": "dynafs.mirror.s3.advice",
     "dynafs.services.ground": "dynafs.services.dependencies",
 }

@@ -8,12 +8,12 @@ import ssl
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.login import greeting
 from dynafs.client import DynafsClient
 from dynafs.config.endpoint import read_endpoint
 from dynafs.errors import ConfigError, ServerUnreachable
-from dynafs.node import Node
+from dynafs.launch.node import Node
+from dynafs.launch.options import Launch
 from tests.support.cli.in_process import dynafs
 from tests.support.commands import start_command
 from tests.support.ports import free_port

@@ -24,8 +24,8 @@ from dynafs.config import (
 from dynafs.config.checks import ranged_numbers
 from dynafs.config.loading import parse_settings
 from dynafs.errors import ConfigError, StoreRefused
+from dynafs.launch.runtime import named
 from dynafs.local.storage.directory import DataDirectory
-from dynafs.runtime import named
 
 pytestmark = pytest.mark.everyday
 

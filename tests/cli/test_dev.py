@@ -16,8 +16,8 @@ from aiohttp import web
 
 import dynafs
 from dynafs.cli.nodes.dev import _opened_by, _wait_ready
-from dynafs.cli.nodes.dev_settings import PEER_PORT_OFFSET, SITE_PORT_OFFSET, prepare
-from dynafs.cli.nodes.interpreter import own_command, own_environment
+from dynafs.launch.dev_settings import PEER_PORT_OFFSET, SITE_PORT_OFFSET, prepare
+from dynafs.launch.interpreter import own_command, own_environment
 from dynafs.local.storage.directory import DataDirectory
 from tests.support.cli.dev_ports import dev_port
 

@@ -11,9 +11,9 @@ import boto3
 import pytest
 from aiohttp import web
 
-from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.client import DynafsClient
 from dynafs.core.files.notifications import NotificationRule
+from dynafs.launch.dev_certificate import prepare_certificate
 from tests.support.cli.in_process import dynafs
 from tests.support.commands import start_command
 from tests.support.ports import free_port

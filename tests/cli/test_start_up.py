@@ -17,7 +17,7 @@ from dynafs.__main__ import run
 run()
 """
 OF_NODES = {
-    "dynafs.node", "dynafs.http", "dynafs.local.storage", "dynafs.core.wire.messages",
+    "dynafs.launch.node", "dynafs.http", "dynafs.local.storage", "dynafs.core.wire.messages",
     "dynafs.local.observe", "cryptography",
     "rocksdict", "structlog", "prometheus_client", "kinship", "uvloop", "aiohttp.web",
 }  # fmt: skip

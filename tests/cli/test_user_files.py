@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.client import DynafsClient
 from dynafs.config import load_settings
 from dynafs.errors import ConfigError
 from dynafs.http.connections.certificate import ServerCertificate
+from dynafs.launch.dev_certificate import prepare_certificate
+from dynafs.launch.runtime import named
 from dynafs.local.storage.directory import DataDirectory
-from dynafs.runtime import named
 from tests.support.cli.folders import files_in, make_folder
 from tests.support.cli.in_process import dynafs
 

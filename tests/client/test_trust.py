@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from dynafs.cli.nodes.dev_certificate import CertificateFiles, prepare_certificate
 from dynafs.client import DynafsClient
 from dynafs.client.requests import routing
 from dynafs.errors import RequestInvalid, ServerRefused, ServerUnreachable
+from dynafs.launch.dev_certificate import CertificateFiles, prepare_certificate
 from tests.client.nodes import learned
 from tests.support.local_cluster import LocalCluster
 

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from dynafs.config import HttpSettings, is_loopback
 from dynafs.errors import DynafsError, OriginRefused, RequestInvalid
 from dynafs.http.access.origins import Gatekeeper, authority_of, origin_form
-from dynafs.node import Node
+from dynafs.launch.node import Node
 
 pytestmark = pytest.mark.everyday
 

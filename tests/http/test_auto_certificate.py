@@ -8,9 +8,9 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.hashes import SHA256
 
-from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.errors import StoreRefused
 from dynafs.http.connections import certificate
+from dynafs.launch.dev_certificate import prepare_certificate
 from dynafs.local.certificates.authority import KeyPair
 from dynafs.local.certificates.stored import AutoCertificate, authority_in
 from dynafs.local.observe import metrics

@@ -9,7 +9,7 @@ import uvloop
 from aiohttp import ClientSession
 
 from dynafs.http.connections import connection, connection_events, listener
-from dynafs.node import Node
+from dynafs.launch.node import Node
 from tests.support.controlled_clocks import stop_clock
 from tests.support.local_cluster import shares_cluster
 from tests.support.waiting import WAIT_S_MAX, until

@@ -6,7 +6,7 @@ import json
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.node import Node
+from dynafs.launch.node import Node
 from tests.support.local_cluster import shares_cluster
 from tests.support.waiting import WAIT_S_MAX
 

@@ -8,7 +8,7 @@ from aiohttp import ClientSession
 from dynafs.core.wire.handshake import WIRE_VERSION
 from dynafs.core.wire.messages.operations import ConfirmDate
 from dynafs.errors import PeerOutdated
-from dynafs.node import Node
+from dynafs.launch.node import Node
 from tests.support.local_cluster import LocalCluster
 from tests.support.operating.new_nodes import newcomer
 from tests.support.waiting import until, until_equal

@@ -6,8 +6,8 @@ import ssl
 import time
 from http.client import HTTPResponse
 
-from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.client import DynafsClient
+from dynafs.launch.dev_certificate import prepare_certificate
 from tests.support.s3.servers import SINGLE
 from tests.support.waiting import WAIT_S_MAX
 

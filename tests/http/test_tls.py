@@ -13,9 +13,9 @@ import pytest
 from aiohttp import ClientSession, TCPConnector
 from cryptography import x509
 
-from dynafs.cli.nodes.dev_certificate import CertificateFiles, prepare_certificate
 from dynafs.errors import ConfigError
 from dynafs.http.connections.certificate import LOOK_INTERVAL_S, ServerCertificate
+from dynafs.launch.dev_certificate import CertificateFiles, prepare_certificate
 from dynafs.local.threads.sockets import arrived_bytes
 from tests.support.controlled_clocks import skip_ahead
 from tests.support.native.idle_clients import client_hello

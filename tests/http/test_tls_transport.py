@@ -12,10 +12,10 @@ from functools import wraps
 import pytest
 import uvloop
 
-from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.http.connections.certificate import ServerCertificate
 from dynafs.http.connections.tls.session import BATCH_SIZE_BYTES, Session
 from dynafs.http.connections.tls.transport import TlsTransport
+from dynafs.launch.dev_certificate import prepare_certificate
 from dynafs.local.threads.sockets import LentSocket
 from tests.support.waiting import WAIT_S_MAX, until
 

@@ -6,8 +6,8 @@ from contextlib import asynccontextmanager, suppress
 
 import pytest
 
-from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.http.webhooks import HttpWebhooks
+from dynafs.launch.dev_certificate import prepare_certificate
 
 pytestmark = pytest.mark.everyday
 

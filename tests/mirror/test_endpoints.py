@@ -6,8 +6,8 @@ from contextlib import asynccontextmanager
 import pytest
 from aiohttp import web
 
-from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.client import DynafsClient
+from dynafs.launch.dev_certificate import prepare_certificate
 from dynafs.mirror.s3.endpoint import Endpoint
 from tests.support.cli.in_process import dynafs
 from tests.support.local_cluster import shares_cluster

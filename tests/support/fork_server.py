@@ -41,7 +41,9 @@ def has_module(name):
 
 
 def preload():
-    for name in filter(has_module, ("dynafs.cli.main", "dynafs.node", "dynafs.cli.nodes.serving")):
+    for name in filter(
+        has_module, ("dynafs.cli.main", "dynafs.node", "dynafs.cli.nodes.serving", "dynafs.launch.serving")
+    ):
         importlib.import_module(name)
     if has_module("dynafs.cli.command_table"):
         table = importlib.import_module("dynafs.cli.command_table")

@@ -8,7 +8,7 @@ import signal
 import subprocess
 from contextlib import suppress
 
-from dynafs.cli.nodes.interpreter import own_command
+from dynafs.launch.interpreter import own_command
 from tests.support.commands import FORK_SERVER, start_command
 from tests.support.fork_client import request_fork
 

@@ -23,7 +23,7 @@ from dynafs.config import (
     TimeoutSettings,
     check_settings,
 )
-from dynafs.node import Node
+from dynafs.launch.node import Node
 from tests.support.patience import ShortWaits
 from tests.support.ports import free_port
 from tests.support.store_rows import StoreRows

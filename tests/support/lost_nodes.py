@@ -6,7 +6,7 @@ import re
 
 import aiohttp
 
-from dynafs.cli.nodes.dev_settings import prepare_newcomer
+from dynafs.launch.dev_settings import prepare_newcomer
 from tests.support.cli.in_process import dynafs
 from tests.support.stored_files import WAIT_S_MAX, read_back, ring_check
 

@@ -15,8 +15,8 @@ from pathlib import Path
 
 import aiohttp
 
-from dynafs.cli.nodes.dev_settings import PEER_PORT_OFFSET, S3_PORT_OFFSET, prepare, s3_port
-from dynafs.cli.nodes.shared_disks import options_if_crowded
+from dynafs.launch.dev_settings import PEER_PORT_OFFSET, S3_PORT_OFFSET, prepare, s3_port
+from dynafs.launch.shared_disks import options_if_crowded
 from tests.support import patience
 from tests.support.commands import ROOT, ForkedProcess, start_command
 from tests.support.ports import free_port

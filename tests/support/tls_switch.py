@@ -14,7 +14,7 @@ from pathlib import Path
 
 import aiohttp.connector
 
-from dynafs.cli.nodes.dev_certificate import CertificateFiles, prepare_certificate
+from dynafs.launch.dev_certificate import CertificateFiles, prepare_certificate
 
 TLS_HELP = "nodes use TLS and encrypt their peer traffic, as between machines"
 

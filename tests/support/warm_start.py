@@ -5,7 +5,7 @@ from functools import cache
 
 from dynafs.ring import Member
 
-import dynafs.node
+import dynafs.launch.node
 from dynafs.config.sections import ClusterSettings, fields_of
 from dynafs.http.native.route_table import RESOURCES
 from dynafs.http.page import Page
@@ -28,8 +28,8 @@ def warm_up():
 
 
 def _place_first_rings():
-    dynafs.node.place = cache(dynafs.node.place)
+    dynafs.launch.node.place = cache(dynafs.launch.node.place)
     defaults = {field.name: field.default for field in fields_of(ClusterSettings)}
     for count in NODE_COUNTS:
         members = tuple(Member(f"n{number}", f"z{number}", 1.0) for number in range(1, count + 1))
-        dynafs.node.place(members, defaults["partitions"], defaults["n"])
+        dynafs.launch.node.place(members, defaults["partitions"], defaults["n"])

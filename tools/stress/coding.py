@@ -25,8 +25,8 @@ from pathlib import Path
 
 from botocore.credentials import Credentials
 
-from dynafs.cli.nodes.dev_s3 import KEY_ID, s3_lines
-from dynafs.cli.nodes.dev_settings import prepare_newcomer, read_plan
+from dynafs.launch.dev_s3 import KEY_ID, s3_lines
+from dynafs.launch.dev_settings import prepare_newcomer, read_plan
 from tests.support.one_shot import one_shot_session
 from tests.support.processes import ProcessCluster
 from tests.support.stored_files import command

@@ -24,7 +24,7 @@ from pathlib import Path
 import aiohttp
 import msgspec
 
-from dynafs.cli.nodes.dev_settings import prepare_newcomer
+from dynafs.launch.dev_settings import prepare_newcomer
 from dynafs.sim.checks.linearizability import Operation, first_violation, is_linearizable
 from tests.support.processes import QUICK_HEALING, ProcessCluster
 from tools.stress.client import CLIENT_TIMEOUT, Client

@@ -26,8 +26,8 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError, ConnectionClosedError
 
-from dynafs.cli.nodes.dev_s3 import KEY_ID, s3_lines
-from dynafs.cli.nodes.dev_settings import read_plan
+from dynafs.launch.dev_s3 import KEY_ID, s3_lines
+from dynafs.launch.dev_settings import read_plan
 from tests.support.processes import QUICK_HEALING, ProcessCluster
 from tools.stress.progress import check, print_step
 from tools.stress.status_watch import WatchedCluster

@@ -1,1 +1,1 @@
-"""Commands that start nodes: `serve` for one, `dev` for a local cluster of real processes."""
+"""The commands that start nodes, `serve` and `dev`, and what they print. `dynafs.launch` does the work."""

@@ -19,7 +19,7 @@ from dynafs.core.ring.names import COPIES_MAX, excerpt, is_address
 from dynafs.system import loading_modules
 
 if TYPE_CHECKING:
-    from dynafs.cli.nodes.launch import Launch
+    from dynafs.launch.options import Launch
 
 config_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
 
@@ -134,7 +134,7 @@ def launch_of(
     copies: int | None = None,
 ) -> "Launch":
     """Return the launch for a command's options; exit if they do not fit together."""
-    from dynafs.cli.nodes.launch import Launch  # noqa: PLC0415
+    from dynafs.launch.options import Launch  # noqa: PLC0415
 
     paths = [data] if data else [store_in(path) for path in _directories(context, config)]
     if len(paths) > 1:
@@ -187,10 +187,10 @@ def serve(
     keeps two replicas on two disks, and three on more.
     """
     with loading_modules():
-        from dynafs.cli.nodes.errors import LaunchFailed  # noqa: PLC0415
-        from dynafs.cli.nodes.imported import GivenDirectories  # noqa: PLC0415
         from dynafs.cli.nodes.login import greet  # noqa: PLC0415
-        from dynafs.cli.nodes.machine.serving import run_nodes  # noqa: PLC0415
+        from dynafs.launch.errors import LaunchFailed  # noqa: PLC0415
+        from dynafs.launch.imported import GivenDirectories  # noqa: PLC0415
+        from dynafs.launch.machine.serving import run_nodes  # noqa: PLC0415
 
     found = GivenDirectories(data or _directories(context, config))
     data = found.stores
@@ -222,7 +222,7 @@ def serve(
 
 def _run_check(launch: "Launch", paths: list[Path], nodes_per_disk: int, *, with_peers: bool, as_json: bool) -> None:
     """Print the result of the check; exit with an error if it found problems."""
-    from dynafs.cli.nodes.start_check import check_start  # noqa: PLC0415
+    from dynafs.launch.start_check import check_start  # noqa: PLC0415
 
     found = check_start(launch, paths, nodes_per_disk, with_peers=with_peers)
     if as_json:
@@ -258,7 +258,7 @@ def check_config(
 
     It writes nothing and contacts no other node; `dynafs serve --check` also tries the peers.
     """
-    from dynafs.cli.nodes.imported import GivenDirectories  # noqa: PLC0415
+    from dynafs.launch.imported import GivenDirectories  # noqa: PLC0415
 
     if file and config:
         fail("name the settings file once: as FILE or with --config", EXIT_USAGE)

@@ -15,13 +15,13 @@ from pathlib import Path
 import aiohttp
 
 from dynafs.attach.address import SOCKET_NAME, short_path
-from dynafs.cli.nodes.dev_certificate import certificate_files
-from dynafs.cli.nodes.dev_s3 import s3_lines
-from dynafs.cli.nodes.dev_settings import add_websites, prepare, prepare_newcomer
-from dynafs.cli.nodes.interpreter import own_command, own_environment
-from dynafs.cli.nodes.kept_login import forget_login
-from dynafs.cli.nodes.shared_disks import options_if_crowded
 from dynafs.cli.terminal import err, out
+from dynafs.launch.dev_certificate import certificate_files
+from dynafs.launch.dev_s3 import s3_lines
+from dynafs.launch.dev_settings import add_websites, prepare, prepare_newcomer
+from dynafs.launch.interpreter import own_command, own_environment
+from dynafs.launch.kept_login import forget_login
+from dynafs.launch.shared_disks import options_if_crowded
 from dynafs.local.storage.directory import is_in_use
 
 READY_TIMEOUT_S = 60.0

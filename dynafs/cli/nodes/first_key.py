@@ -3,12 +3,12 @@
 import asyncio
 from http import HTTPStatus
 
-from dynafs.cli.nodes.managed import PROVISIONED_FILE, ManagedDirectory
 from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
 from dynafs.config.endpoint import Endpoint
 from dynafs.core.access import Credential
 from dynafs.errors import DynafsError, ServerRefused
+from dynafs.launch.managed import PROVISIONED_FILE, ManagedDirectory
 
 TIMEOUT_S = 3.0
 

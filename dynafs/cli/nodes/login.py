@@ -10,14 +10,14 @@ from contextlib import suppress
 from pathlib import Path
 
 from dynafs.cli.nodes.first_key import warn_if_refused
-from dynafs.cli.nodes.managed import ManagedDirectory
-from dynafs.cli.nodes.provisioning import provisions_of
-from dynafs.cli.nodes.welcome import login_command
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import err, print_json, print_text, shown
 from dynafs.config.client_addresses import S3_REGION
 from dynafs.config.endpoint import Endpoint, read_endpoint
 from dynafs.errors import DynafsError
+from dynafs.launch.managed import ManagedDirectory
+from dynafs.launch.provisioning import provisions_of
+from dynafs.launch.welcome import login_command
 
 OVERRIDING_VARIABLE = "AWS_ENDPOINT_URL_S3"
 

@@ -9,7 +9,6 @@ from typing import Annotated
 import typer
 
 from dynafs.cli.nodes.commands import ConfigOption, DataOption, SetOption, launch_of
-from dynafs.cli.nodes.errors import message_with_advice
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, human_size
 from dynafs.cli.terminal import err, out
 from dynafs.config import Settings
@@ -17,6 +16,7 @@ from dynafs.config.imported_store import store_in
 from dynafs.config.path_checks import exists
 from dynafs.config.user_files import user_path
 from dynafs.errors import DynafsError
+from dynafs.launch.errors import message_with_advice
 
 storage_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None)
 

@@ -16,9 +16,9 @@ from dynafs.core.wire.messages.operations import SetDraining
 from dynafs.core.wire.messages.records import ReadRecord
 from dynafs.core.wire.messages.ring import AddStoreKey, AskIntroduction, PrepareRing, ShareKeptKeys
 from dynafs.errors import PeerRefused, PeerUnreachable
+from dynafs.launch.node import Node
 from dynafs.local.peers.asking import ask_at
 from dynafs.local.peers.credentials import Credentials
-from dynafs.node import Node
 from dynafs.system import SystemClock
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.ports import free_port

@@ -12,7 +12,7 @@ from dynafs.admin.notices.damper import CALM_CHECKS, DELAY_CHECKS
 from dynafs.api.notifications import TargetSpec
 from dynafs.api.spec import Spec
 from dynafs.client import DynafsClient
-from dynafs.node import Node
+from dynafs.launch.node import Node
 from tests.support.event_receiver import EventReceiver
 from tests.support.lost_nodes import request, run
 from tests.support.ports import free_port

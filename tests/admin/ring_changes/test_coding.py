@@ -10,8 +10,8 @@ from structlog.testing import capture_logs
 
 from dynafs.api.operating.ring_changes import SetCode
 from dynafs.client import DynafsClient
+from dynafs.launch.node import Node
 from dynafs.local.storage.posix_disk import PosixDisk
-from dynafs.node import Node
 from tests.support.coding import change_ring, convert, pieces, turn_code_off, turn_code_on
 from tests.support.lost_nodes import request, run, trust_as_advised, wait_for
 from tests.support.ports import free_port

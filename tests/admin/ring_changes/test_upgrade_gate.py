@@ -12,7 +12,7 @@ from dynafs.client import NotificationRule
 from dynafs.core.access.key import ROOT_KEY, AccessKey
 from dynafs.core.wire import features
 from dynafs.errors import NotSafe, RequestInvalid
-from dynafs.node import Node
+from dynafs.launch.node import Node
 from tests.support.contract.policies import document
 from tests.support.oidc import HOME_POLICY
 from tests.support.waiting import until

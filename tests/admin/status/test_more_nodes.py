@@ -8,12 +8,12 @@ import pytest
 from dynafs.admin.status.loop_advice import loop_advice
 from dynafs.admin.survey.node_health import MoreNodes
 from dynafs.api.operating.status import Disk
-from dynafs.cli.nodes import idle_cores, memory
-from dynafs.cli.nodes.launch import Launch
-from dynafs.cli.nodes.loop_watch import Counters, LoopWatch, counters_of, is_saturated_by_reads, more_nodes
-from dynafs.cli.nodes.managed import MACHINE_FILE, ManagedDirectory
-from dynafs.cli.nodes.seat import Roster, Seat, Volume
 from dynafs.config import cgroups
+from dynafs.launch import idle_cores, memory
+from dynafs.launch.loop_watch import Counters, LoopWatch, counters_of, is_saturated_by_reads, more_nodes
+from dynafs.launch.managed import MACHINE_FILE, ManagedDirectory
+from dynafs.launch.options import Launch
+from dynafs.launch.seat import Roster, Seat, Volume
 from dynafs.local.storage.directory import SETTINGS_FILE
 from tests.support.lost_nodes import request, run
 

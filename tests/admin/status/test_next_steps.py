@@ -9,7 +9,7 @@ import shutil
 import typer
 
 from dynafs.cli.main import app
-from dynafs.node import Node
+from dynafs.launch.node import Node
 from tests.support.local_cluster import SECRET
 from tests.support.lost_nodes import QUICK, change_ring, request, run, wait_for
 from tests.support.operating.advice import PACKAGE, VALUE, follow, texts_in

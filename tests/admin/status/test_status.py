@@ -7,7 +7,7 @@ import shutil
 import pytest
 
 from dynafs.api.operating.ring_changes import SetZone
-from dynafs.node import Node
+from dynafs.launch.node import Node
 from tests.support import coding
 from tests.support.lost_nodes import add_nodes, change_ring, request, run, wait_for
 from tests.support.stored_files import flip, running

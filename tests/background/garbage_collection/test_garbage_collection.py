@@ -10,8 +10,8 @@ from aiohttp import ClientSession
 from dynafs.background.repair.transfer import add_references
 from dynafs.core.wire.messages.references import ConfirmReferences, ReleaseReferences
 from dynafs.core.wire.segments import chunk_id_of
+from dynafs.launch.node import Node
 from dynafs.local.storage.index.row_codecs import encode_reference
-from dynafs.node import Node
 from tests.support.file_requests import get, put
 from tests.support.native.writes import delete
 from tests.support.processes import ProcessCluster

@@ -9,7 +9,7 @@ from aiohttp import ClientSession
 from dynafs.core.files.name import FileName
 from dynafs.core.ring import file_hash
 from dynafs.core.ring.view import RingView
-from dynafs.node import Node
+from dynafs.launch.node import Node
 from tests.support.local_cluster import LocalCluster
 from tests.support.operating.ring_requests import commit, post, wait_over
 from tests.support.ports import free_port

@@ -9,8 +9,8 @@ from pathlib import Path
 from aiohttp import ClientSession
 
 from dynafs.cluster.jobs.job import JobStatus
+from dynafs.launch.node import Node
 from dynafs.local.storage.posix_disk import PosixFile
-from dynafs.node import Node
 from tests.support.file_requests import get, put
 from tests.support.local_cluster import LocalCluster
 from tests.support.store_rows import StoreRows

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from dynafs.node import Node
+from dynafs.launch.node import Node
 from tests.support.lost_nodes import QUICK, request, wait_for
 from tests.support.ports import free_port
 from tests.support.processes import ProcessCluster

@@ -9,11 +9,11 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 from joserfc import jwk, jwt
 
-from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.core.access.provider import Provider, is_protected
 from dynafs.errors import IdentityTokenInvalid, ProviderUnavailable
 from dynafs.http.oidc.provider_client import EXCHANGES_MAX, FRESH_S, PAUSE_S, STALE_S, ProviderClient
 from dynafs.http.oidc.tokens import Token
+from dynafs.launch.dev_certificate import prepare_certificate
 from tests.support.oidc import RealProvider
 
 

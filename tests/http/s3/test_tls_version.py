@@ -4,7 +4,7 @@ import ssl
 
 from aiohttp import ClientSession, TCPConnector
 
-from dynafs.cli.nodes.dev_certificate import prepare_certificate
+from dynafs.launch.dev_certificate import prepare_certificate
 from tests.support.policy_documents import document, statement
 from tests.support.ports import free_port
 from tests.support.s3.servers import TOKEN

@@ -9,7 +9,7 @@ from dynafs.api.spec import BucketSpec, Spec
 from dynafs.client import DynafsClient
 from dynafs.core.files.website import Website
 from dynafs.errors import ServerRefused
-from dynafs.node import Node
+from dynafs.launch.node import Node
 from tests.support.contract.policies import document, statement
 from tests.support.ports import free_port
 from tests.support.s3.servers import SINGLE, S3Cluster

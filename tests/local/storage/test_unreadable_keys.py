@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from dynafs.cli.nodes.launch import Launch
-from dynafs.cli.nodes.machine.inheritance import public_key_in
 from dynafs.errors import DynafsError
+from dynafs.launch.machine.inheritance import public_key_in
+from dynafs.launch.options import Launch
 from dynafs.local.certificates.stored import authority_in
 from dynafs.local.storage.directory import DataDirectory
 

@@ -13,7 +13,7 @@ from dynafs.client import DynafsClient
 from dynafs.config.time_limits import TimeLimits
 from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.errors import DynafsError, ServerRefused
-from dynafs.node import Node
+from dynafs.launch.node import Node
 from tests.support.cli.in_process import dynafs
 from tests.support.clocks import let_time_pass
 from tests.support.operating.new_nodes import newcomer

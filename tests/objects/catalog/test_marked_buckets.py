@@ -8,7 +8,6 @@ import pytest
 from dynafs.api.headers import SPEC_FORMAT
 from dynafs.api.older_clients import CURRENT_FORMAT
 from dynafs.api.spec import BucketSpec, Spec
-from dynafs.cli.nodes import older_import
 from dynafs.client import DynafsClient
 from dynafs.config.imported_store import STATE_FILE
 from dynafs.core.files.bucket_fields import CREATED
@@ -17,7 +16,8 @@ from dynafs.errors import ServerRefused
 from dynafs.from_minio.importing.buckets import UNKNOWN_BUCKET, plan_bucket
 from dynafs.from_minio.importing.report import Report
 from dynafs.from_minio.volume.settings import BucketSettings
-from dynafs.node import Node
+from dynafs.launch import older_import
+from dynafs.launch.node import Node
 from tests.support.lost_nodes import request, run
 from tests.support.marked_buckets import HIDE, READ_ALL, policy, statement
 

@@ -7,7 +7,7 @@ import signal
 
 from aiohttp import ClientSession
 
-from dynafs.cli.nodes.machine import probe
+from dynafs.launch.machine import probe
 from tests.support.machines import FILES, check_files, write_files
 from tests.support.waiting import until
 

@@ -5,8 +5,8 @@ import shutil
 import aiohttp
 import pytest
 
-from dynafs.cli.nodes.dev_settings import PEER_PORT_OFFSET, S3_PORT_OFFSET, SITE_PORT_OFFSET, prepare, prepare_newcomer
 from dynafs.errors import StoreRefused
+from dynafs.launch.dev_settings import PEER_PORT_OFFSET, S3_PORT_OFFSET, SITE_PORT_OFFSET, prepare, prepare_newcomer
 from tests.support.commands import start_command
 from tests.support.confinement import mounted
 from tests.support.managed_node import port_variables, serving

@@ -6,8 +6,8 @@ import subprocess
 
 import pytest
 
-from dynafs.cli.nodes.managed import ManagedDirectory
 from dynafs.errors import StoreRefused
+from dynafs.launch.managed import ManagedDirectory
 from tests.support.machines import Machine, check_files, data_options, write_files
 
 

@@ -16,7 +16,7 @@ import boto3
 import pytest
 from botocore.exceptions import ClientError
 
-from dynafs.cli.nodes.dev_certificate import prepare_certificate
+from dynafs.launch.dev_certificate import prepare_certificate
 from tests.support.cli.in_process import dynafs
 from tests.support.commands import PIPE, ROOT, start_command
 from tests.support.managed_node import port_variables, serving

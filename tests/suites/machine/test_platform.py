@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 from packaging.requirements import Requirement
 
-from dynafs.cli.nodes.machine import disks
-from dynafs.cli.nodes.machine.inventory import Inventory
-from dynafs.cli.nodes.seat import Roster, Seat, Volume
 from dynafs.config import StorageSettings, file_systems
+from dynafs.launch.machine import disks
+from dynafs.launch.machine.inventory import Inventory
+from dynafs.launch.seat import Roster, Seat, Volume
 from tests.support.commands import ROOT, start_command
 from tests.support.machines import check_files, data_options, write_files
 from tests.support.ports import free_port

@@ -5,10 +5,10 @@ import threading
 
 import pytest
 
-from dynafs.cli.nodes.launch import Launch
-from dynafs.cli.nodes.machine import disks
-from dynafs.cli.nodes.machine.directories import Directories
 from dynafs.errors import StoreRefused
+from dynafs.launch.machine import disks
+from dynafs.launch.machine.directories import Directories
+from dynafs.launch.options import Launch
 from tests.support.machines import data_options
 
 

@@ -13,9 +13,9 @@ from contextlib import asynccontextmanager, closing, suppress
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
-from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.core.access import AccessKey
 from dynafs.core.access.key import ANONYMOUS_ID
+from dynafs.launch.dev_certificate import prepare_certificate
 from dynafs.local.observe import metrics
 from tests.suites.memory.buffers import no_buffer_survives
 from tests.support.encryption import ENCRYPTION

@@ -6,9 +6,9 @@ from contextlib import closing
 
 import pytest
 
-from dynafs.cli.nodes.dev_settings import prepare_newcomer
 from dynafs.client import DynafsClient
 from dynafs.config import StorageSettings
+from dynafs.launch.dev_settings import prepare_newcomer
 from dynafs.local.ports.progress import Doubt
 from dynafs.local.storage.checkpoints import CheckpointWriter, checkpoints_in
 from dynafs.local.storage.directory import DataDirectory

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from dynafs.cli.nodes.dev_settings import prepare_newcomer
+from dynafs.launch.dev_settings import prepare_newcomer
 from tests.support.cli.in_process import dynafs
 from tests.support.file_requests import get
 from tests.support.live_files import current_manifest

@@ -7,8 +7,8 @@ from typing import get_origin
 
 import pytest
 
-from dynafs.cli.nodes import managed
 from dynafs.config import endpoint
+from dynafs.launch import managed
 from dynafs.local.storage import directory
 from tests.support.commands import ROOT
 from tests.support.releases import release

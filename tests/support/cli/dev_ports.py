@@ -1,6 +1,6 @@
 """Free ports for `dynafs dev`."""
 
-from dynafs.cli.nodes.dev_settings import PEER_PORT_OFFSET, S3_PORT_OFFSET
+from dynafs.launch.dev_settings import PEER_PORT_OFFSET, S3_PORT_OFFSET
 from tests.support.ports import free_port
 
 

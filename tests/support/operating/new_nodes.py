@@ -2,7 +2,7 @@
 
 import msgspec
 
-from dynafs.node import Node
+from dynafs.launch.node import Node
 from tests.support.local_cluster import LocalCluster
 from tests.support.lost_nodes import run
 from tests.support.ports import free_port

@@ -13,8 +13,8 @@ from aiohttp import ClientSession
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.core.access import AccessKey
+from dynafs.launch.dev_certificate import prepare_certificate
 from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port
 

@@ -12,10 +12,10 @@ from pathlib import Path
 from typing import NamedTuple, TypeVar
 
 from dynafs.api.operating.ring_changes import SetCode, SetZone
-from dynafs.cli.nodes.dev_s3 import KEY_ID, s3_lines
-from dynafs.cli.nodes.dev_settings import read_plan
 from dynafs.client import DynafsClient
 from dynafs.core.ring.fragments import CODE
+from dynafs.launch.dev_s3 import KEY_ID, s3_lines
+from dynafs.launch.dev_settings import read_plan
 from tests.support.processes import ProcessCluster
 from tests.support.tls_switch import TLS
 from tools.bench import garage_cluster, minio_cluster

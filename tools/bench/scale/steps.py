@@ -37,8 +37,8 @@ import aiohttp
 import msgspec
 
 from dynafs.api.operating.ring_changes import Join
-from dynafs.cli.nodes.dev_settings import prepare_newcomer
 from dynafs.core.ring.fragments import SLOTS
+from dynafs.launch.dev_settings import prepare_newcomer
 from dynafs.local.storage.directory import KEY_FILE, write_durably
 from tools.bench.machine import KIB, cpu_s
 from tools.bench.peers.load import Load, run_for

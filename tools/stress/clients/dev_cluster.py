@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from threading import Event
 
-from dynafs.cli.nodes.dev_settings import PEER_PORT_OFFSET, S3_PORT_OFFSET
+from dynafs.launch.dev_settings import PEER_PORT_OFFSET, S3_PORT_OFFSET
 from tests.support.ports import free_port
 
 NODES = 3

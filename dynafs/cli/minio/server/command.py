@@ -69,7 +69,7 @@ def server(
     """
     with loading_modules():
         from dynafs.cli.minio.server.translator import Options, translate  # noqa: PLC0415
-        from dynafs.cli.nodes.errors import message_with_advice  # noqa: PLC0415
+        from dynafs.launch.errors import message_with_advice  # noqa: PLC0415
 
     root = context.find_root()
     before = context.parent.params if context.parent else {}

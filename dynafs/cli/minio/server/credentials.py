@@ -4,12 +4,12 @@ import os
 from pathlib import Path
 
 from dynafs.cli.minio.server.translation import Translation
-from dynafs.cli.nodes.habits import PAIRS, REPLACEMENTS
-from dynafs.cli.nodes.provisioning import ALWAYS, ID_VARIABLE, MODE_VARIABLE, SECRET_VARIABLE
 from dynafs.config.secret_files import read_secret
 from dynafs.core.access import check_key_id, check_secret
 from dynafs.errors import RequestInvalid
 from dynafs.from_minio.importing.server_plan import Root
+from dynafs.launch.habits import PAIRS, REPLACEMENTS
+from dynafs.launch.provisioning import ALWAYS, ID_VARIABLE, MODE_VARIABLE, SECRET_VARIABLE
 
 #: Where Docker mounts secrets. A _FILE variable may give just a name in it.
 SECRETS = Path("/run/secrets")

@@ -10,11 +10,6 @@ from typing import NamedTuple
 
 from dynafs.cli.minio.server.old_volume import OldVolume
 from dynafs.cli.minio.server.translation import Translation
-from dynafs.cli.nodes.habits import folders_in
-from dynafs.cli.nodes.machine.disks import DiskCalls
-from dynafs.cli.nodes.managed import ManagedDirectory
-from dynafs.cli.nodes.provisioning import BUCKETS_VARIABLE
-from dynafs.cli.nodes.shared_disks import high_marks
 from dynafs.config.defaults import MACHINE_NODES_MAX
 from dynafs.config.imported_store import store_in
 from dynafs.config.loading import read_tables
@@ -24,6 +19,11 @@ from dynafs.core.files.name import check_bucket
 from dynafs.core.ring.names import excerpt
 from dynafs.errors import DynafsError, StoreRefused
 from dynafs.from_minio.volume.drives import expanded
+from dynafs.launch.habits import folders_in
+from dynafs.launch.machine.disks import DiskCalls
+from dynafs.launch.managed import ManagedDirectory
+from dynafs.launch.provisioning import BUCKETS_VARIABLE
+from dynafs.launch.shared_disks import high_marks
 from dynafs.local.storage.directory import SETTINGS_FILE, is_ours
 from dynafs.local.storage.first_start import check_first_start
 from dynafs.local.storage.other_stores import check_no_other_store

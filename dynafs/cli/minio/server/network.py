@@ -6,8 +6,6 @@ from pathlib import Path
 
 from dynafs.cli.minio.server.translation import Translation
 from dynafs.cli.minio.server.variables import is_turned_off
-from dynafs.cli.nodes.habits import REPLACEMENTS
-from dynafs.cli.nodes.own_ports import bind_error
 from dynafs.config import joined, split_address
 from dynafs.config.defaults import GOSSIP_PORT, LOOPBACK, PEER_PORT
 from dynafs.config.interfaces import EVERY_HOST
@@ -15,6 +13,8 @@ from dynafs.config.path_checks import is_dir, lexists
 from dynafs.config.secret_files import is_exposed
 from dynafs.config.user_files import user_path
 from dynafs.core.ring.names import excerpt, is_address
+from dynafs.launch.habits import REPLACEMENTS
+from dynafs.launch.own_ports import bind_error
 
 MINIO_PORT = 9000
 CERTIFICATE = "public.crt"

@@ -11,10 +11,6 @@ from msgspec.structs import replace
 
 from dynafs.cli.minio.server.credentials import root_in
 from dynafs.cli.minio.server.translation import Translation
-from dynafs.cli.nodes.imported import GivenDirectories
-from dynafs.cli.nodes.machine.copies import DEFAULT_MAX
-from dynafs.cli.nodes.machine.disks import DiskCalls, devices_of
-from dynafs.cli.nodes.shared_disks import high_marks
 from dynafs.config.imported_store import STORE_FOLDER
 from dynafs.config.path_checks import exists
 from dynafs.core.ring.survival import domains_of
@@ -27,6 +23,10 @@ from dynafs.from_minio.importing.survey import Survey, open_volume
 from dynafs.from_minio.volume import Unreadable, Volume
 from dynafs.from_minio.volume.model import SYSTEM
 from dynafs.from_minio.volume.volume import bucket_folders
+from dynafs.launch.imported import GivenDirectories
+from dynafs.launch.machine.copies import DEFAULT_MAX
+from dynafs.launch.machine.disks import DiskCalls, devices_of
+from dynafs.launch.shared_disks import high_marks
 from dynafs.local.storage.first_start import check_first_start, was_used
 from dynafs.local.storage.other_stores import check_no_other_store
 

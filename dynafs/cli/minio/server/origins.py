@@ -7,12 +7,12 @@ from pathlib import Path
 
 from dynafs.cli.minio.server.credentials import root_in
 from dynafs.cli.minio.server.translation import Translation
-from dynafs.cli.nodes.imported import GivenDirectories
-from dynafs.cli.nodes.managed import ManagedDirectory
 from dynafs.errors import StoreRefused
 from dynafs.from_minio.importing.server_plan import Root, stored_origins
 from dynafs.from_minio.importing.state import read_state
 from dynafs.from_minio.volume import Unreadable, Volume
+from dynafs.launch.imported import GivenDirectories
+from dynafs.launch.managed import ManagedDirectory
 
 _VARIABLE = "DYNAFS_S3_ALLOWED_ORIGINS"
 

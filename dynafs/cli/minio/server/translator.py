@@ -12,10 +12,10 @@ from dynafs.cli.minio.server.origins import translate_origins
 from dynafs.cli.minio.server.translation import Translation
 from dynafs.cli.minio.server.variables import judge_the_rest, read_variable_file
 from dynafs.cli.minio.server.volumes import follow_volume
-from dynafs.cli.nodes.provisioning import ID_VARIABLE
-from dynafs.cli.nodes.shared_disks import high_marks
-from dynafs.cli.nodes.welcome import login_command
 from dynafs.errors import StoreRefused
+from dynafs.launch.provisioning import ID_VARIABLE
+from dynafs.launch.shared_disks import high_marks
+from dynafs.launch.welcome import login_command
 
 
 class Options(NamedTuple):

@@ -53,10 +53,10 @@ def import_volume(
         from dynafs.cli.minio.server.credentials import root_in  # noqa: PLC0415
         from dynafs.cli.minio.server.origins import carry_origins  # noqa: PLC0415
         from dynafs.cli.minio.server.translator import translate_import  # noqa: PLC0415
-        from dynafs.cli.nodes.imported import ONLY_VARIABLE, GivenDirectories, present_state  # noqa: PLC0415
         from dynafs.from_minio.importing.report import REPORT_FILE, Report  # noqa: PLC0415
         from dynafs.from_minio.importing.state import read_state  # noqa: PLC0415
         from dynafs.from_minio.importing.survey import Survey, open_volume  # noqa: PLC0415
+        from dynafs.launch.imported import ONLY_VARIABLE, GivenDirectories, present_state  # noqa: PLC0415
 
     with _exiting_on_errors():
         found, volume = translate_import(drives, to or [], os.environ)

@@ -7,8 +7,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from dynafs.cli.minio.server.translation import Translation
-from dynafs.cli.nodes.habits import UNUSED_VOLUME_VARIABLE
 from dynafs.config.file_systems import all_mounts, mount_of
+from dynafs.launch.habits import UNUSED_VOLUME_VARIABLE
 from dynafs.local.storage.directory import IDENTITY_FILE
 
 #: Where our image keeps its data by default.

@@ -1,0 +1,161 @@
+"""Starts a store that comes from MinIO's volume. Any start resumes an incomplete import, so none serves half of one."""
+
+import asyncio
+import json
+import os
+import signal
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from pathlib import Path
+from threading import Event
+
+from dynafs.config.imported_store import STORE_FOLDER, is_imported, store_in
+from dynafs.config.problems import Problems
+from dynafs.errors import DynafsError, StoreRefused
+from dynafs.from_minio.importing.job import POLL_S, ImportJob, wait_for_import
+from dynafs.from_minio.importing.room import ELSEWHERE
+from dynafs.from_minio.importing.server_plan import Root
+from dynafs.from_minio.importing.state import ImportState, begin_state, read_state, traces_in, write_state
+from dynafs.from_minio.volume.model import SYSTEM
+from dynafs.launch.errors import LaunchFailed, message_with_advice
+from dynafs.launch.machine.disks import DiskCalls
+from dynafs.launch.older_import import has_older_import, mark_before_serving
+from dynafs.launch.provisioning import Provisions
+from dynafs.local.observe.service_manager import is_supervised
+from dynafs.local.storage.directory import is_in_use
+from dynafs.local.storage.first_start import was_used
+from dynafs.services import Services
+
+#: Internal: the data directories with the state of an incomplete import. The node of the first carries it out.
+STORES_VARIABLE = "_DYNAFS_IMPORT_STORES"
+#: Internal: `dynafs minio import` wants the nodes to stop when the import is complete.
+ONLY_VARIABLE = "_DYNAFS_IMPORT_ONLY"
+#: Tells the main process that the import has failed. The state cannot, if its disk is full.
+FAILED_SIGNAL = signal.SIGUSR1
+
+
+class GivenDirectories:
+    """The data directories that some --data stand for.
+
+    imported: those of `stores` that have the state of an import.
+    calls: knows the disks that hang, so that the machine does not wait for them again.
+    """
+
+    def __init__(self, given: Sequence[Path]) -> None:
+        self.calls = DiskCalls()
+        self._is_single = len(given) == 1
+        self.stores = list(given)
+        if any(self._ask(path, _holds_store) for path in given):
+            # A drive that was replaced, or is not mounted, is still known by the folder in it.
+            self.stores = [path if self._ask(path, was_used) else path / STORE_FOLDER for path in given]
+        self.imported = [store for path, store in zip(given, self.stores, strict=True) if self._ask(path, _is_import)]
+
+    def spread(self, state: ImportState) -> ImportState:
+        """Give the state to the stores that were missing or not yet created when it was written, and return it."""
+        folders = [store for store in self.stores if store.name == STORE_FOLDER and store not in self.imported]
+        if lacking := [store for store in folders if self._ask(store.parent, _is_in_service)]:
+            with suppress(OSError):  # a machine runs without a failing disk
+                state = begin_state([*self.imported, *lacking], state)
+                self.imported += lacking
+        return state
+
+    def _ask(self, path: Path, question: Callable[[Path], bool]) -> bool:
+        with suppress(DynafsError, OSError):
+            return question(path) if self._is_single else self.calls.run(path.absolute(), partial(question, path))
+        return False
+
+
+def _holds_store(path: Path) -> bool:
+    return store_in(path) != path
+
+
+def _is_import(path: Path) -> bool:
+    return is_imported(path if was_used(path) else store_in(path))
+
+
+def _is_in_service(drive: Path) -> bool:
+    """An empty mount point must stay empty."""
+    return any(os.path.lexists(drive / name) for name in (STORE_FOLDER, SYSTEM))
+
+
+def present_state(found: GivenDirectories) -> ImportState | None:
+    """Return the state of the import as this start finds it, None for other stores. Raises StoreRefused, OSError."""
+    if (state := read_state(found.imported)) is None or any(map(is_in_use, found.imported)):
+        return None
+    state = found.spread(state)
+    imported = found.imported
+    # The volume has other paths on its host than in a container.
+    drives = [str(store.absolute().parent) for store in found.stores] if state.is_in_place else state.drives
+    paths = [store.absolute().parent for store in imported] if state.is_in_place else state.paths
+    is_due = state.phase == "complete" and not set(traces_in(paths)).issubset(state.traces)
+    if is_due or state.refusal:
+        return write_state(imported, state, phase="checking" if is_due else state.phase, drives=drives, refusal=[])
+    if drives != state.drives:
+        try:
+            return write_state(imported, state, drives=drives)
+        except OSError:
+            if state.phase != "complete":  # a complete store starts on a full disk, too
+                raise
+    return state
+
+
+@contextmanager
+def resuming_import(found: GivenDirectories) -> Iterator[None]:
+    """Let the nodes that run in the block complete an import. Raise LaunchFailed if they have refused to."""
+    try:
+        state = None if is_supervised() else present_state(found)
+    except (DynafsError, OSError) as error:
+        raise LaunchFailed(message_with_advice(error)) from None
+    if state is None or state.phase == "complete":
+        yield
+        return
+    os.environ[STORES_VARIABLE] = json.dumps([str(store.absolute()) for store in found.imported])
+    has_failed = Event()
+    signal.signal(FAILED_SIGNAL, lambda *_: has_failed.set())
+    yield
+    if (state := read_state(found.imported)) is not None and state.refusal:
+        raise LaunchFailed(state.refusal[0], state.refusal[1:])
+    if has_failed.is_set():
+        message = f"the import has stopped, and {found.imported[0]} cannot be written; the next start resumes it"
+        details = ["the event import.stopped in the log has the reason", f"if the disk is full, {ELSEWHERE}"]
+        raise LaunchFailed(message, details)
+
+
+def importer_of(data: Path) -> Callable[[Services], Awaitable[None]] | None:
+    """Return what a node must do for an import before it serves, None if nothing. Raises StoreRefused."""
+    stores = [Path(one) for one in json.loads(os.environ.get(STORES_VARIABLE, "[]"))]
+    if (state := read_state(stores or ([] if is_supervised() else [data]))) is None or state.phase == "complete":
+        return partial(_open, data) if has_older_import(data) else None
+    if not stores:
+        raise StoreRefused(f"the import into {data} is not complete; `dynafs serve --data {data}` resumes it")
+    return partial(_lead, stores) if data.absolute() == stores[0] else partial(_follow, data, stores)
+
+
+async def _open(data: Path, services: Services) -> None:
+    await mark_before_serving(data, services)
+    services.status.is_importing = False
+
+
+async def _follow(data: Path, stores: Sequence[Path], services: Services) -> None:
+    await wait_for_import(stores)
+    await _open(data, services)
+
+
+async def _lead(stores: Sequence[Path], services: Services) -> None:
+    status = services.status
+    while status.is_starting:  # noqa: ASYNC110
+        await asyncio.sleep(POLL_S)
+    state = await asyncio.to_thread(read_state, stores)
+    assert state is not None
+    key = Provisions.of(os.environ, Problems()).key
+    root = Root(key.key_id, key.secret) if key else Root()
+    is_complete = await ImportJob(services, stores, state, root).run()
+    if is_complete and ONLY_VARIABLE not in os.environ:
+        status.import_progress = ""
+        await _open(stores[0], services)
+        return
+    main_pid = os.getppid() if is_supervised() else os.getpid()
+    if not is_complete:
+        os.kill(main_pid, FAILED_SIGNAL)
+    os.kill(main_pid, signal.SIGTERM)

@@ -1,0 +1,67 @@
+"""What a new node takes over from another node of its machine, in place of a join token."""
+
+import os
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import NamedTuple, Self
+
+from dynafs.config.defaults import own_address
+from dynafs.config.overrides import Tables, merged
+from dynafs.config.path_checks import exists, lexists
+from dynafs.core.wire.identity import Identity
+from dynafs.launch.managed import (
+    ACCESS_KEY_FILE,
+    HOST_FILE,
+    JOIN_FILE,
+    KEPT_FILE,
+    MACHINE_FILE,
+    SECRET_FILE,
+    TOKEN_FILE,
+    ManagedDirectory,
+)
+from dynafs.launch.options import Launch
+from dynafs.launch.seat import Seat
+from dynafs.local.certificates.stored import authority_in
+from dynafs.local.storage.directory import KEY_FILE, KEY_SIZE_BYTES, read_node_key, write_durably
+
+
+class Inheritance(NamedTuple):
+    """The settings and secrets that a new node takes over from another node of its machine.
+
+    files: the text of each managed file, by name.
+
+    Its methods raise DynafsError or OSError.
+    """
+
+    kept: Tables
+    files: dict[str, str]
+    authority: bytes
+
+    @classmethod
+    def of(cls, local_node: Launch) -> Self:
+        """Read it from a node's directory."""
+        settings = local_node.settings()
+        managed = ManagedDirectory(Path(settings.node.data_dir))
+        kept = merged({"cluster": {"seeds": [own_address(settings.node)]}}, managed.kept())
+        for of_founder in ("members", "n", "partitions"):
+            kept["cluster"].pop(of_founder, None)
+        paths = [managed.path / name for name in (SECRET_FILE, TOKEN_FILE, ACCESS_KEY_FILE, JOIN_FILE, HOST_FILE)]
+        files = {path.name: path.read_text().strip() for path in paths if exists(path)}
+        return cls(kept, files, authority_in(managed.data, datetime.now(UTC)).pem)
+
+    def pass_to(self, data: Path, seat: Seat) -> None:
+        """Set up a node's directory. The seat comes first and claims it; the settings come last and complete it."""
+        managed = ManagedDirectory(data)
+        with managed.locked():
+            managed.write_json(MACHINE_FILE, seat)
+            for name, text in self.files.items():
+                managed.write(name, text)
+            managed.adopt_authority(self.authority)
+            managed.write_json(KEPT_FILE, merged(self.kept, {"node": {"name": seat.node}}))
+
+
+def public_key_in(data: Path) -> bytes:
+    """Return the key of a node that is not running; create it first if necessary. Raises StoreRefused, OSError."""
+    if not lexists(path := data / KEY_FILE):
+        write_durably(path, os.urandom(KEY_SIZE_BYTES))
+    return Identity(read_node_key(path)).key

@@ -1,0 +1,303 @@
+"""The first access key and buckets of a managed node.
+
+Each is created once, so a restart does not bring back a revoked key or a deleted bucket. With DYNAFS_PROVISION=always,
+the variables are the present state instead: every start restores them, and revokes the keys of earlier starts.
+
+S3 serves no request before that is done. Every node of a machine keeps its own record of it, because they
+share a port, and any of them may be the first to listen.
+"""
+
+import asyncio
+import secrets
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from contextlib import suppress
+from functools import partial
+from typing import NamedTuple, Self
+
+from msgspec.structs import replace
+
+from dynafs.admin.survey.former_keys import FormerKey
+from dynafs.config.path_checks import exists
+from dynafs.config.problems import Problems
+from dynafs.config.secret_files import secret_in
+from dynafs.core.access import ANONYMOUS_ID, AccessKey, Credential, check_key_id, check_secret
+from dynafs.core.access.key import FIRST_KEY_ID, FIRST_KEY_NAME, weak_secret_warning
+from dynafs.core.files.name import check_bucket
+from dynafs.errors import BucketClosing, DynafsError, NotFound, OutcomeUnknown, Overloaded, QuorumError
+from dynafs.launch.managed import ACCESS_KEY_FILE, PROVISIONED_FILE, ManagedDirectory
+from dynafs.local.observe.events import get_logger
+from dynafs.objects.gateway.authorization import ROOT_KEY
+from dynafs.services import Services
+
+log = get_logger()
+
+ID_VARIABLE = "DYNAFS_ACCESS_KEY_ID"
+SECRET_VARIABLE = "DYNAFS_SECRET_ACCESS_KEY"  # noqa: S105
+BUCKETS_VARIABLE = "DYNAFS_BUCKETS"
+MODE_VARIABLE = "DYNAFS_PROVISION"
+ONCE = "once"
+ALWAYS = "always"
+RETRY_S = 0.2
+#: How long S3 waits for a founder that does not answer, or for a quorum if all has been created before.
+WAIT_S = 10.0
+_KEY = "key "
+_BUCKET = "bucket "
+#: In the record while the variables, and not the generated key, are the administrator.
+_DECLARED = "declared"
+
+
+class Provisions(NamedTuple):
+    """The access key and buckets that the environment asks for.
+
+    generated: the generated key that is stored in the directory, whether or not it is asked for.
+    """
+
+    key: Credential | None
+    buckets: list[str]
+    is_always: bool = False
+    generated: Credential | None = None
+
+    @property
+    def is_declared(self) -> bool:
+        """Whether the key is that of the variables."""
+        return self.key not in (None, self.generated)
+
+    @property
+    def entries(self) -> list[str]:
+        """What the directory's record has once all of it exists."""
+        return [*(_BUCKET + bucket for bucket in self.buckets), *([_KEY + self.key.key_id] if self.key else [])]
+
+    @classmethod
+    def of(cls, environment: Mapping[str, str], problems: Problems) -> Self:
+        """Read and validate the variables."""
+        key_id, secret = (secret_in(environment, name, problems) for name in (ID_VARIABLE, SECRET_VARIABLE))
+        if key_id or secret:
+            problems.check(ID_VARIABLE, lambda text, _: check_key_id(text), key_id)
+            problems.check(SECRET_VARIABLE, lambda text, _: check_secret(text), secret)
+        if key_id in (ROOT_KEY.id, ANONYMOUS_ID):
+            problems.add(ID_VARIABLE, f"{key_id} is reserved")
+        buckets = environment.get(BUCKETS_VARIABLE, "").replace(",", " ").split()
+        for bucket in buckets:
+            problems.check(BUCKETS_VARIABLE, lambda text, _: check_bucket(text), bucket)
+        if (mode := environment.get(MODE_VARIABLE) or ONCE) not in (ONCE, ALWAYS):
+            problems.add(MODE_VARIABLE, f"use {ONCE} or {ALWAYS}")
+        return cls(Credential(key_id, secret) if key_id else None, buckets, mode == ALWAYS)
+
+
+def secret_warnings(environment: Mapping[str, str]) -> list[str]:
+    """Return the warning about a weak secret of the first key, if any."""
+    secret = secret_in(environment, SECRET_VARIABLE, Problems())
+    return [f"{SECRET_VARIABLE}: {warning}"] if secret and (warning := weak_secret_warning(secret)) else []
+
+
+def new_access_key() -> str:
+    """Return a first access key as ID.SECRET."""
+    return f"{FIRST_KEY_ID}.{secrets.token_hex(30)}"
+
+
+def provisions_of(managed: ManagedDirectory, environment: Mapping[str, str]) -> Provisions:
+    """Return what the environment asks for, with the generated key if it names none. Raises ConfigError, OSError."""
+    problems = Problems()
+    path = managed.path / ACCESS_KEY_FILE
+    wanted = Provisions.of(environment, problems)
+    problems.raise_if_any()
+    if not exists(path):
+        return wanted
+    key_id, _, secret = path.read_text(errors="replace").strip().partition(".")
+    generated = Credential(key_id, secret) if secret else None
+    return wanted._replace(key=wanted.key or generated, generated=generated)
+
+
+def _record_in(managed: ManagedDirectory) -> list[str]:
+    return managed.read_json(PROVISIONED_FILE, list[str]) or []
+
+
+async def _record(managed: ManagedDirectory, entries: Iterable[str], without: Collection[str] = ()) -> None:
+    kept = [one for one in dict.fromkeys([*_record_in(managed), *entries]) if one not in without]
+    await asyncio.to_thread(managed.write_json, PROVISIONED_FILE, kept)
+
+
+def _is_recorded(managed: ManagedDirectory, wanted: Provisions) -> bool:
+    return set(wanted.entries).issubset(_record_in(managed))
+
+
+def is_pending(managed: ManagedDirectory, wanted: Provisions) -> bool:
+    """Return whether `provision` may have something to do. Raises StoreRefused, OSError."""
+    return wanted.is_always or not _is_recorded(managed, wanted)
+
+
+async def provision(services: Services, managed: ManagedDirectory, wanted: Provisions) -> None:
+    """Create what is due, waiting for a quorum. Raises DynafsError, OSError."""
+    is_founder = any(member.node == services.settings.node.name for member in services.settings.cluster.members)
+    # A node that joined later cannot know what has been revoked or deleted since the cluster was founded.
+    if not (is_founder or wanted.is_always or services.status.first_copies.founder):
+        return
+    if not is_founder:
+        await services.local_nodes.wait_for_copies()
+    elif not exists(managed.path / PROVISIONED_FILE):
+        while services.disk.is_blank and wanted.entries:  # noqa: ASYNC110
+            await asyncio.sleep(RETRY_S)
+        # Nor can a founder that lost this record with its disk.
+        if services.disk.is_lost:
+            (managed.path / ACCESS_KEY_FILE).unlink(missing_ok=True)
+            if not (wanted.is_always and wanted.is_declared):
+                return
+
+    def serve_s3() -> None:
+        services.status.is_provisioning = False
+
+    if _is_recorded(managed, wanted):
+        # Some reads need no quorum.
+        asyncio.get_running_loop().call_later(WAIT_S, serve_s3)
+    failure: Exception | None = None
+    try:
+        await _at_quorum(partial(_apply, services, managed, wanted, is_founder=is_founder))
+    except (DynafsError, OSError) as error:
+        failure = error
+    serve_s3()
+    await _at_quorum(partial(_review, services, managed, wanted))
+    if failure is not None:
+        raise failure
+
+
+async def _apply(services: Services, managed: ManagedDirectory, wanted: Provisions, *, is_founder: bool) -> None:
+    if wanted.is_always:
+        await _restore(services, managed, wanted, is_founder=is_founder)
+    elif is_founder:
+        await _create(services, managed, wanted)
+    if not is_founder:
+        await _await_founder(services, managed, wanted)
+
+
+async def _at_quorum(step: Callable[[], Awaitable[None]]) -> None:
+    while True:
+        with suppress(QuorumError, OutcomeUnknown, Overloaded, BucketClosing):
+            await step()
+            return
+        await asyncio.sleep(RETRY_S)
+
+
+async def _create(services: Services, managed: ManagedDirectory, wanted: Provisions) -> None:
+    done = _record_in(managed)
+    for bucket in wanted.buckets:
+        if _BUCKET + bucket not in done:
+            await services.buckets.find_or_make(bucket)
+    if (
+        wanted.key is not None
+        and _KEY + wanted.key.key_id not in done
+        and not await _stays_revoked(services, wanted.key)
+    ):
+        try:
+            await services.access_keys.show(wanted.key.key_id)
+        except NotFound:
+            await services.access_keys.store(_new_key(services, wanted.key), wanted.key.secret)
+    # Not beside a generated key, which `_restore` would then bring back even if it has been revoked.
+    is_only_key = wanted.is_declared and wanted.generated is None
+    await _record(managed, wanted.entries + [_DECLARED] * is_only_key)
+
+
+async def _stays_revoked(services: Services, credential: Credential) -> bool:
+    """Return whether a key was revoked, and log that. The directory's own record may be lost or out of date."""
+    is_revoked = await services.access_keys.is_revoked(credential.key_id)
+    if is_revoked:
+        reason = f"key {credential.key_id} was revoked and stays so; `dynafs key create --id` can use its id again"
+        log.warning("node.not_provisioned", reason=reason)
+    return is_revoked
+
+
+def _new_key(services: Services, credential: Credential) -> AccessKey:
+    return _as_administrator(AccessKey(id=credential.key_id, created_unix_ms=services.clock.wall_ms()))
+
+
+def _as_administrator(key: AccessKey) -> AccessKey:
+    return replace(key, name=FIRST_KEY_NAME, rights=ROOT_KEY.rights, expires_unix_ms=0).with_grant("*", ("admin",))
+
+
+async def _await_founder(services: Services, managed: ManagedDirectory, wanted: Provisions) -> None:
+    """Wait for the first node of the machine. Only it knows whether something is yet to be created."""
+    founder = services.status.first_copies.founder
+    deadline_s = services.clock.monotonic_s() + WAIT_S
+    is_due = founder not in ("", services.cluster.me) and not _is_recorded(managed, wanted)
+    while is_due and services.clock.monotonic_s() < deadline_s:
+        with suppress(DynafsError):
+            if not await services.health.is_provisioning(founder):
+                break
+            deadline_s = services.clock.monotonic_s() + WAIT_S
+        await asyncio.sleep(RETRY_S)
+    await _record(managed, wanted.entries)
+
+
+async def _restore(services: Services, managed: ManagedDirectory, wanted: Provisions, *, is_founder: bool) -> None:
+    """Nobody has asked for a generated key, so it stays as its operator leaves it, unless it replaces another."""
+    done = _record_in(managed)
+    if (key := wanted.key) is not None and wanted.is_declared:
+        # First, so that a later start revokes this key even if this one is interrupted. A full disk must not keep the
+        # earlier one alive.
+        with suppress(OSError):
+            await _record(managed, [_KEY + key.key_id, _DECLARED])
+        if await services.access_keys.is_revoked(key.key_id):
+            reason = f"key {key.key_id} was revoked, but {MODE_VARIABLE}={ALWAYS} restores the key in the variables"
+            log.warning("node.login_changed", reason=reason)
+        if await _replace_earlier(services, managed, key):
+            (managed.path / ACCESS_KEY_FILE).unlink(missing_ok=True)
+    elif key is not None and is_founder and (_DECLARED in done or _KEY + key.key_id not in done):
+        if _DECLARED in done or not await _was_withdrawn(services, key):
+            await _replace_earlier(services, managed, key)
+        await _record(managed, [_KEY + key.key_id], without=[_DECLARED])
+    for bucket in wanted.buckets:
+        await services.buckets.find_or_make(bucket)
+    if is_founder or wanted.is_declared:
+        await _record(managed, wanted.entries)
+
+
+async def _was_withdrawn(services: Services, credential: Credential) -> bool:
+    """Return whether a key was revoked, or has another secret by now."""
+    known = await services.access_keys.confirmed(credential.key_id, is_fresh=True)
+    return await _stays_revoked(services, credential) if known is None else known.secret != credential.secret
+
+
+async def _replace_earlier(services: Services, managed: ManagedDirectory, credential: Credential) -> bool:
+    """Make a key the administrator, and revoke the earlier ones. Return False if its id is that of another key."""
+    keys = services.access_keys
+
+    def restored(found: AccessKey | None) -> AccessKey | None:
+        key = found or _new_key(services, credential)
+        # A mistyped id must not take over the key of an application.
+        if key.name != FIRST_KEY_NAME:
+            return None
+        key = _as_administrator(key)
+        return key if keys.secret_of(key) == credential.secret else keys.with_secret(key, credential.secret)
+
+    if (key := await keys.change(credential.key_id, restored)) is None or key.name != FIRST_KEY_NAME:
+        return False
+    for key_id in _earlier_ids(managed, credential):
+        with suppress(NotFound):
+            if (await keys.show(key_id)).name == FIRST_KEY_NAME:
+                await keys.revoke(key_id)
+                log.info("node.key_replaced", former=key_id, key=credential.key_id)
+    return True
+
+
+def _earlier_ids(managed: ManagedDirectory, present: Credential) -> list[str]:
+    ids = [entry.removeprefix(_KEY) for entry in _record_in(managed) if entry.startswith(_KEY)]
+    return [one for one in ids if one != present.key_id]
+
+
+async def _review(services: Services, managed: ManagedDirectory, wanted: Provisions) -> None:
+    """Tell the log and the status where the keys differ from the variables, which people take for the truth."""
+    if (present := wanted.key) is None:
+        return
+    former = []
+    if (known := await services.access_keys.find(present.key_id)) and known.secret != present.secret:
+        reason = f"key {known.key.id} exists and keeps its secret; `dynafs key set-secret` changes it"
+        log.warning("node.not_provisioned", reason=reason)
+        former.append(FormerKey.of(known.key, "secret" if known.key.name == FIRST_KEY_NAME else "taken"))
+    elif known and (warning := weak_secret_warning(known.secret)):
+        log.warning("node.weak_secret", reason=f"key {known.key.id}: {warning}")
+    if known is None or known.key.is_expired(services.clock.wall_ms()):
+        return  # an earlier key may be the only one that works
+    for key_id in _earlier_ids(managed, present):
+        known = await services.access_keys.find(key_id)
+        if known and known.key.name == FIRST_KEY_NAME and Credential(key_id, known.secret) != wanted.generated:
+            former.append(FormerKey.of(known.key))
+    services.former_keys = former if wanted.is_declared else []

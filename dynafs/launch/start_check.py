@@ -1,0 +1,193 @@
+"""`dynafs config check` and `dynafs serve --check`: whether this version would start, and rejoin its cluster.
+
+The check writes nothing and takes no lock, so it can run beside the node that it would replace.
+"""
+
+import asyncio
+import errno
+import os
+from collections.abc import Sequence
+from pathlib import Path
+
+import msgspec
+
+from dynafs import __version__
+from dynafs.aiohttp_internals import check_aiohttp
+from dynafs.cluster.membership.stored_ring import check_disks, read_ring_file
+from dynafs.config import Settings
+from dynafs.config.path_checks import exists, is_dir
+from dynafs.core.wire.erasure import check_backend
+from dynafs.core.wire.handshake import LATER_VERSION_MAX, WIRE_VERSION, Hello
+from dynafs.core.wire.identity import Identity
+from dynafs.core.wire.messages.ring import AskIntroduction
+from dynafs.core.wire.ring import decode_ring_state
+from dynafs.errors import ConfigError, DynafsError, PeerTimeout, PeerUnreachable
+from dynafs.errors.messages import message_of
+from dynafs.http import take_descriptors
+from dynafs.http.connections.certificate import ServerCertificate
+from dynafs.launch.errors import message_with_advice
+from dynafs.launch.kept_login import check_login, login_warnings
+from dynafs.launch.machine.copies import check_single
+from dynafs.launch.machine.directories import Directories, is_machine
+from dynafs.launch.node import ring_of
+from dynafs.launch.options import Launch
+from dynafs.launch.own_ports import bind_error
+from dynafs.launch.provisioning import secret_warnings
+from dynafs.local.observe.events import configure_logs
+from dynafs.local.peers.asking import ask_at
+from dynafs.local.peers.credentials import Credentials
+from dynafs.local.storage.access import ownership_warning
+from dynafs.local.storage.directory import KEY_FILE, read_identity, read_node_key
+from dynafs.local.storage.index_home import index_home_of
+from dynafs.local.storage.remains import Remains
+from dynafs.system import SystemClock
+
+#: A running node of 0.2.0 refuses to restart into a wire version above this one, although it can work with it.
+_REPORTED_VERSION_MAX = 6
+
+
+class StartCheck(msgspec.Struct):
+    """The output of `--check --json`.
+
+    Nodes of other versions read it, so fields may only be added, and need defaults. Only the running node knows whether
+    `data_dir`, `unreached` and `addresses_in_use` are problems.
+
+    unreached: the members that did not answer.
+    addresses_in_use: the listening addresses that some process holds.
+    later_wire_version: the wire version that nodes since 0.3.0 read. It is at most `LATER_VERSION_MAX`.
+    latest_wire_version: the real wire version, which nodes since 0.6.0 read.
+    """
+
+    version: str
+    wire_version: int
+    problems: list[str] = []
+    warnings: list[str] = []
+    data_dir: str = ""
+    unreached: list[str] = []
+    addresses_in_use: list[str] = []
+    later_wire_version: int = 0
+    latest_wire_version: int = 0
+
+    @property
+    def real_wire_version(self) -> int:
+        """The wire version of the installation that was checked."""
+        return self.latest_wire_version or self.later_wire_version or self.wire_version
+
+
+def check_start(launch: Launch, paths: Sequence[Path], nodes_per_disk: int, *, with_peers: bool) -> StartCheck:
+    """Return the result of the check."""
+    configure_logs("error", "auto")
+    found = StartCheck(
+        __version__, _REPORTED_VERSION_MAX, later_wire_version=LATER_VERSION_MAX, latest_wire_version=WIRE_VERSION
+    )
+    try:
+        check_aiohttp()
+        found.warnings += [*launch.warnings(), *secret_warnings(os.environ)]
+        launches = [launch]
+        if is_machine(paths, nodes_per_disk):
+            directories = Directories(launch, paths, nodes_per_disk)
+            launches, unusable = directories.existing()
+            found.warnings += [*directories.warnings, *unusable]
+        else:
+            found.warnings += check_single(launch)
+        for one in launches:
+            _check(one.settings(), found, with_peers=with_peers)
+    except ConfigError as error:
+        found.problems += error.problems
+    except (DynafsError, OSError) as error:
+        found.problems.append(message_with_advice(error))
+    return found
+
+
+def listening_addresses(settings: Settings) -> list[str]:
+    """Return the addresses that a node needs for itself alone."""
+    sites = "" if settings.node.machine else settings.website.listen
+    return [address for address in (settings.peer_listen, settings.http.listen, settings.s3.listen, sites) if address]
+
+
+def _check(settings: Settings, found: StartCheck, *, with_peers: bool) -> None:
+    take_descriptors(settings)
+    ServerCertificate.of(settings.http)
+    for address in listening_addresses(settings):
+        _check_address(address, found)
+    sites = settings.website.listen if settings.node.machine else ""
+    for address in filter(None, (settings.http.shared_listen, settings.s3.shared_listen, sites)):
+        _check_address(address, found, is_shared=True)
+    path = Path(settings.node.data_dir)
+    found.data_dir = str(path.resolve())
+    if settings.node.data_dir.startswith("~"):
+        found.warnings.append(f"node.data_dir is {found.data_dir}, not in a home directory; set it to that path")
+    for directory in dict.fromkeys((path, index_home_of(settings))):
+        _check_directory(directory.absolute(), found)
+    check_disks(settings)
+    check_login(settings)
+    found.warnings += map(str, login_warnings(settings, os.environ))
+    for folder in Remains(path, index_home_of(settings)).unchecked_indexes():
+        found.warnings.append(
+            f"garbage collection will wait while the index in {folder} has objects that the node lacks; "
+            "delete that folder only once you have exported them, or have deleted them on purpose"
+        )
+    check_backend(read_ring_file(path))
+    identity = read_identity(path, settings.cluster.id, settings.node.name)
+    if not with_peers:
+        return
+    if identity is None:
+        found.warnings.append(f"{path} holds no data, so the node would start empty; peers were not contacted")
+    elif not exists(path / KEY_FILE):
+        found.warnings.append(
+            f"{path} has no node key, so peers were not contacted; if it is from release fdb88d9, stop all nodes "
+            "before starting this version"
+        )
+    else:
+        asyncio.run(_check_peers(settings, Identity(read_node_key(path / KEY_FILE)), found))
+
+
+def _check_directory(directory: Path, found: StartCheck) -> None:
+    existing = next(one for one in (directory, *directory.parents) if os.path.lexists(one))
+    if not is_dir(existing):
+        found.problems.append(f"{existing} is not a directory")
+    elif warning := ownership_warning(directory):
+        found.warnings.append(warning)
+
+
+def _check_address(address: str, found: StartCheck, *, is_shared: bool = False) -> None:
+    if (error := bind_error(address, is_shared=is_shared)) is None:
+        return
+    if error.errno == errno.EADDRINUSE:
+        found.addresses_in_use.append(address)
+    else:
+        found.problems.append(f"cannot listen on {address}: {message_of(error)}")
+
+
+async def _check_peers(settings: Settings, identity: Identity, found: StartCheck) -> None:
+    """Connect to the configured members and seeds. The handshake compares wire version, secret, key and first ring."""
+    cluster = settings.cluster
+    members = {one.node: one.address for one in cluster.members if one.node != settings.node.name}
+    peers = members or {seed: seed for seed in cluster.seeds}
+    hello = Hello(WIRE_VERSION, cluster.id, settings.node.name, "control", ring_of(settings).digest if members else b"")
+    # The previous secret first: a peer that saw the new one would report that the running node already has it.
+    secrets = [secret.encode() for secret in (cluster.secret_previous, cluster.secret) if secret]
+    current: set[str] = set()
+    refusals: dict[str, str] = {}
+    silent: set[str] = set()
+
+    async def connect(peer: str) -> None:
+        for secret in secrets:
+            credentials = Credentials(hello, [secret], SystemClock(), settings.peers, identity)
+            try:
+                answer, _ = await ask_at(peers[peer], credentials, AskIntroduction(), settings.timeouts)
+            except PeerUnreachable as error:
+                refusals[peer] = error.reason
+            except (OSError, PeerTimeout):
+                silent.add(peer)
+                return
+            else:
+                refusals.pop(peer, None)
+                current.update(decode_ring_state(bytes(answer.body)).nodes)
+                return
+
+    await asyncio.gather(*map(connect, peers))
+    # The settings keep naming the founding members after these have left.
+    relevant = [peer for peer in peers if peer in current or not current]
+    found.problems += [f"cannot connect to {peer}: {refusals[peer]}" for peer in relevant if peer in refusals]
+    found.unreached += [peer for peer in relevant if peer in silent]
