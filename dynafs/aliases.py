@@ -24,6 +24,11 @@ _REGROUPED = {
         "machine managed memory origins own_ports provisioning seat serving shared_disks start_check supervised "
         "dev_certificate dev_s3 dev_settings"
     ),
+    ("http", "http.pipeline"): "bucket_errors dialect exchange failures heartbeat overload request request_log",
+    ("http", "http.headers"): "common_fields disposition fields forwarded upload_headers",
+    ("http", "http.shared"): "acls bodies deletes download form listening streams tags",
+    ("http", "http.native"): "endpoints own_writes request_keys",
+    ("http.fast_path", "http.pipeline"): "ready",
 }
 #: {former name of a package or module: its present name}
 ALIASES = {f"dynafs.{name}": f"dynafs.{group}.{name}" for group, names in MOVED.items() for name in names}
@@ -35,7 +40,7 @@ ALIASES |= {
 ALIASES |= {
     "dynafs.admin.notices.herald": "dynafs.admin.notices.notifier",
     "dynafs.cli.nodes.cures": "dynafs.launch.advice",
-    "dynafs.http.fast_path.whole_files": "dynafs.http.download",
+    "dynafs.http.fast_path.whole_files": "dynafs.http.shared.download",
     "dynafs.http.native.fast_path": "dynafs.http.native.router",
     "dynafs.http.s3.fast_path_reads": "dynafs.http.s3.fast_path",
     "dynafs.http.s3.fast_path_writes": "dynafs.http.fast_path.request",

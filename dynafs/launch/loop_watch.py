@@ -21,7 +21,7 @@ from dynafs.config import Settings
 from dynafs.config.defaults import MACHINE_NODES_MAX
 from dynafs.config.path_checks import exists
 from dynafs.errors import DynafsError
-from dynafs.http.request import OBJECTS
+from dynafs.http.pipeline.request import OBJECTS
 from dynafs.launch.idle_cores import Unused, idle_cores, unused_s
 from dynafs.launch.memory import has_memory_for
 from dynafs.launch.options import Launch

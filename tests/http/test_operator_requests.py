@@ -13,8 +13,8 @@ from dynafs.api.operating.ring_changes import RingChange
 from dynafs.core.ring.change import Change
 from dynafs.core.wire.messages.operations import LimitJob
 from dynafs.errors import PeerRefused, RequestInvalid
-from dynafs.http.bodies import json_body
 from dynafs.http.native.operating.changes import change_of
+from dynafs.http.shared.bodies import json_body
 from tests.support.local_cluster import LocalCluster, shares_cluster
 
 STAGE, COMMIT = "/v1/ring/stage", "/v1/ring/commit"

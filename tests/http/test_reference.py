@@ -10,12 +10,12 @@ import pytest
 from dynafs.core.files.quota import Quota
 from dynafs.core.files.ranges import RANGE_COUNT_MAX
 from dynafs.core.files.version import HEADER_FIELDS
-from dynafs.http.fields import DIGEST_FIELDS, SINGLE_FIELDS
+from dynafs.http.headers.fields import DIGEST_FIELDS, SINGLE_FIELDS
+from dynafs.http.headers.upload_headers import CONTENT_TYPE_SIZE_BYTES_MAX, METADATA_SIZE_BYTES_MAX
 from dynafs.http.native.openapi import document
 from dynafs.http.native.route_table import LARGE, ROUTES
 from dynafs.http.routing.path_tree import PathTree
 from dynafs.http.routing.route import JsonBody
-from dynafs.http.upload_headers import CONTENT_TYPE_SIZE_BYTES_MAX, METADATA_SIZE_BYTES_MAX
 
 pytestmark = pytest.mark.everyday
 

@@ -10,7 +10,7 @@ from aiohttp import ClientSession
 from dynafs.client import DynafsClient
 from dynafs.core.files import FileName
 from dynafs.core.wire.segments import chunk_id_of
-from dynafs.http.download import whole
+from dynafs.http.shared.download import whole
 from dynafs.local.storage.index.stored import stored_record
 from dynafs.objects.contents import chunker
 from dynafs.objects.contents.chunker import BodyInfo

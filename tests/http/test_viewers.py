@@ -96,7 +96,7 @@ async def test_viewer_in_a_crowd_has_each_byte_read_once(make_cluster, session, 
         return read_span(self, name, version, chunk_id, span)
 
     monkeypatch.setattr(ReplicatedFiles, "read_span", counted)
-    monkeypatch.setattr("dynafs.http.download.CROWD_COUNT", 0, raising=False)
+    monkeypatch.setattr("dynafs.http.shared.download.CROWD_COUNT", 0, raising=False)
     cluster = make_cluster(count=1, n=1, r=1, w=1, **ENCRYPTION)
     await cluster.start()
     await turn_encryption_on(cluster, for_all=is_encrypted)
@@ -111,7 +111,7 @@ async def test_viewer_in_a_crowd_has_each_byte_read_once(make_cluster, session, 
 async def test_new_viewer_gets_seconds_of_video_before_it_queues_without_memory(
     make_cluster, session, view, monkeypatch, rng
 ):
-    monkeypatch.setattr("dynafs.http.download.CROWD_COUNT", 0)
+    monkeypatch.setattr("dynafs.http.shared.download.CROWD_COUNT", 0)
     cluster = make_cluster(count=1, n=1, r=1, w=1)
     await cluster.start()
     body = rng.randbytes(2 * MIB)

@@ -35,7 +35,7 @@ TESTS = (
     "tests/suites/repository/test_dependencies.py", "tests/cli/test_commands.py",
     "tests/suites/cluster/test_restart.py",
     "tests/filesystem/test_files.py", "tests/http/test_connection.py", "tests/http/test_files.py",
-    "tests/http/test_forms.py", "tests/core/ring/test_placement.py", "tests/http/s3/test_boto3.py",
+    "tests/http/shared/test_forms.py", "tests/core/ring/test_placement.py", "tests/http/s3/test_boto3.py",
     "tests/local/storage/test_directory.py", "tests/local/storage/test_store.py", "tests/core/wire/test_seal.py",
     "tests/http/test_large_bodies.py", "tests/suites/repository/test_aiohttp_internals.py",
     "tests/local/storage/test_unreadable_keys.py", "tests/mirror/test_header_values.py",

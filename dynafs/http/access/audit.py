@@ -20,9 +20,9 @@ from dynafs.errors import DynafsError, Unauthorized
 from dynafs.http.access.callers import UNKNOWN, client_of
 from dynafs.http.access.proxies import client_address
 from dynafs.http.access.refusals import RefusalCount
+from dynafs.http.pipeline.request import Request
 from dynafs.http.recording.record import RequestRecord, is_refusal
 from dynafs.http.recording.redaction import FIELD_SIZE_MAX, bounded, redacted
-from dynafs.http.request import Request
 from dynafs.local.observe.pace import EventPace
 from dynafs.local.observe.recent_entries import RecentEntries
 from dynafs.objects.auditing.logs import AuditLogs

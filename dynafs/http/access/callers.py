@@ -31,7 +31,7 @@ from dynafs.core.access.signed_url import SIGNATURE_FIELDS, SIGNED_AT
 from dynafs.errors import DynafsError, QuorumError, RequestInvalid, SessionRefused, Unauthorized
 from dynafs.http.access.proxies import Peer, client_address
 from dynafs.http.access.session import CookieSession, mark_of, session_cookie, session_of, signing_key
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
 from dynafs.http.routing.parameters import query_pairs
 from dynafs.local.ports import Clock
 from dynafs.objects.catalog.access_keys import AccessKeys, KnownKey

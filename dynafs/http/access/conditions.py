@@ -14,7 +14,7 @@ from dynafs.core.files import FileName
 from dynafs.core.files.history.locks import UNTIL_MS_MAX, Lock
 from dynafs.core.files.tags import decoded_tags
 from dynafs.http.access.proxies import Peer, is_secure, source_address, tls_version
-from dynafs.http.fields import Headers, items_of
+from dynafs.http.headers.fields import Headers, items_of
 
 #: Empty if the request has no value; None if a later step checks it.
 Values = Sequence[str] | None

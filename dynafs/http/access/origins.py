@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from dynafs.config import HttpSettings, split_address
 from dynafs.errors import OriginRefused, RequestInvalid
-from dynafs.http.forwarded import forwarded_part
+from dynafs.http.headers.forwarded import forwarded_part
 
 #: No host name is longer (RFC 1035 section 2.3.4); with a port and brackets this is ample.
 AUTHORITY_SIZE_MAX = 300

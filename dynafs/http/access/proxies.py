@@ -8,7 +8,7 @@ from typing import Protocol
 from dynafs.cluster.admission.tickets import Ticket
 from dynafs.config import HttpSettings
 from dynafs.errors import RequestInvalid
-from dynafs.http.fields import Headers, items_of
+from dynafs.http.headers.fields import Headers, items_of
 
 #: Some load balancers append the client's port.
 _WITH_PORT = re.compile(r"\[(.+)\](?::[0-9]+)?|([0-9.]+):[0-9]+")

@@ -31,7 +31,7 @@ from dynafs.http.connections.reading_watch import UNSENT_SIZE_BYTES_MAX, Reading
 from dynafs.http.connections.rejections import Rejections
 from dynafs.http.connections.tcp_state import ACK_DELAY_S_MAX, PROXIED_CLOSE_DELAY_S, tcp_state, wait_for_queued_close
 from dynafs.http.connections.tls.transport import TlsTransport
-from dynafs.http.overload import count_overload
+from dynafs.http.pipeline.overload import count_overload
 from dynafs.local.observe import metrics
 from dynafs.local.peers.waking import CATCH_UP_S, Waking
 from dynafs.local.threads.sockets import reset

@@ -15,7 +15,7 @@ from dynafs.cluster.coordinator.late_writes import PROMPT_S
 from dynafs.cluster.coordinator.sender import SENDER, Line, Sender
 from dynafs.http.connections.client_clocks import ClientClocks, stated_s, unix_s
 from dynafs.http.connections.tcp_state import tcp_state
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
 from dynafs.local.peers.waking import Waking
 
 #: Times match if they are this close. Signatures are rounded down to a second.

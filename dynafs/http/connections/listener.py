@@ -23,9 +23,9 @@ from dynafs.http.connections.progress import Progress
 from dynafs.http.connections.rejections import Rejections
 from dynafs.http.connections.shared_port import SharedPort
 from dynafs.http.connections.tls.handshake import Handshakes
-from dynafs.http.dialect import Dialect
-from dynafs.http.request import ClientRequest, Frontend
-from dynafs.http.request_log import RequestLog
+from dynafs.http.pipeline.dialect import Dialect
+from dynafs.http.pipeline.request import ClientRequest, Frontend
+from dynafs.http.pipeline.request_log import RequestLog
 from dynafs.local.observe.events import get_logger
 from dynafs.local.observe.supervision import supervised
 from dynafs.local.peers.accepting import stop_accepting

@@ -18,10 +18,10 @@ from dynafs.http.connections.outlet import Data, Sent, offer, room_bytes
 from dynafs.http.connections.pace import Pace
 from dynafs.http.connections.reading_watch import PACED_UNSENT_SIZE_BYTES_MAX, UNSENT_SIZE_BYTES_MAX
 from dynafs.http.errors import status_of
-from dynafs.http.failures import note_failure
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
+from dynafs.http.pipeline.failures import note_failure
+from dynafs.http.pipeline.request import ClientRequest, Request
 from dynafs.http.recording.record import CLIENT_LEFT, Delivery
-from dynafs.http.request import ClientRequest, Request
 from dynafs.local.observe.events import get_logger
 from dynafs.local.threads.sockets import lender_of, reset, unacknowledged_bytes
 from dynafs.system import CYCLE_BACKSTOP

@@ -13,9 +13,9 @@ from dynafs.config import HttpSettings
 from dynafs.errors import DynafsError, HeadersTooLarge, RequestMalformed, TargetTooLong
 from dynafs.errors.tracebacks import drop_tracebacks
 from dynafs.http.access.proxies import Peer
-from dynafs.http.common_fields import COMMON_HEADERS
 from dynafs.http.connections.connection_events import ConnectionEvents
-from dynafs.http.dialect import Dialect
+from dynafs.http.headers.common_fields import COMMON_HEADERS
+from dynafs.http.pipeline.dialect import Dialect
 from dynafs.http.recording.redaction import LOGGED_SIZE_MAX, redacted
 from dynafs.local.observe.assertions import note_bug
 from dynafs.local.observe.events import get_logger

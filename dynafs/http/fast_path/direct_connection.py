@@ -21,11 +21,11 @@ from aiohttp.http import StreamWriter
 from dynafs.aiohttp_internals import Parsed
 from dynafs.cluster.admission.tickets import Metered
 from dynafs.http.connections.progress import Progress
-from dynafs.http.exchange import Answer, Exchange
 from dynafs.http.fast_path.buffering import BufferingConnection
 from dynafs.http.fast_path.header_section import FastHead
 from dynafs.http.fast_path.request import FastRequest
-from dynafs.http.request import Frontend
+from dynafs.http.pipeline.exchange import Answer, Exchange
+from dynafs.http.pipeline.request import Frontend
 
 #: Each declined request, such as for a large object, wastes a read. So after several in a row, a growing number of
 #: requests with that method skip the fast path, up to this many. A single one says little: a proxy mixes its clients.

@@ -16,7 +16,7 @@ import msgspec
 from multidict import CIMultiDict, CIMultiDictProxy
 
 from dynafs.config import HttpSettings
-from dynafs.http.fields import CONDITION_FIELDS
+from dynafs.http.headers.fields import CONDITION_FIELDS
 
 #: Of a head that is taken here, unless the limits of the settings are lower.
 HEAD_SIZE_BYTES_MAX = 4096

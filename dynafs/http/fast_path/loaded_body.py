@@ -8,7 +8,7 @@ from dynafs.cluster.admission.reservation import Reservation
 from dynafs.core.files import FileName, Version
 from dynafs.http.connections.feeder import STEP_BYTES, Feeder
 from dynafs.http.connections.outflow import Outflow
-from dynafs.http.request import Request
+from dynafs.http.pipeline.request import Request
 from dynafs.objects.gateway import FileGateway
 
 

@@ -20,7 +20,7 @@ from dynafs.http.fast_path.header_section import (
     FastHead,
     SectionParser,
 )
-from dynafs.http.fields import CHECKED_FIELDS
+from dynafs.http.headers.fields import CHECKED_FIELDS
 
 #: The target and the rest of a request line for a file.
 FILE_LINE = rb"(/v1/files/[A-Za-z0-9._-]+/[A-Za-z0-9._~!$&'()*+,;=:@%/-]+) HTTP/1\.1\r\n"

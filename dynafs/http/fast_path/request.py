@@ -19,10 +19,10 @@ from dynafs.http.connections.progress import Progress
 from dynafs.http.fast_path.buffering import BufferingConnection
 from dynafs.http.fast_path.header_section import FastHead
 from dynafs.http.fast_path.loaded_body import LoadedBody
-from dynafs.http.fast_path.ready import ReadyResponse, rendered
 from dynafs.http.fast_path.writes import FRAMING_SIZE_BYTES_MAX, chunked_body
+from dynafs.http.pipeline.ready import ReadyResponse, rendered
+from dynafs.http.pipeline.request import CONTINUE, Frontend, GeneralPathNeeded, Request
 from dynafs.http.recording.record import Delivery, Subject, is_refusal
-from dynafs.http.request import CONTINUE, Frontend, GeneralPathNeeded, Request
 from dynafs.local.observe import metrics
 from dynafs.local.threads.pool import HANDED_SIZE_BYTES_MIN, compute
 

@@ -16,7 +16,7 @@ from dynafs.http.fast_path.header_section import (
     SectionParser,
 )
 from dynafs.http.fast_path.reads import FILE_LINE, S3_LINE
-from dynafs.http.fields import CHECKED_WRITE_FIELDS, DIGEST_FIELDS, Headers
+from dynafs.http.headers.fields import CHECKED_WRITE_FIELDS, DIGEST_FIELDS, Headers
 
 _LINE = re.compile(b"PUT " + FILE_LINE)
 _S3_LINE = re.compile(b"(PUT|DELETE) " + S3_LINE)

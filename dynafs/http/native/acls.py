@@ -6,11 +6,11 @@ from dynafs.api.acls import AclChange, AclModeChange, BucketFileAcls, FileAcl
 from dynafs.core.files import FileName
 from dynafs.core.files.acls import PUBLIC_READ, acl_of, block_of, mode_of, refuser_of
 from dynafs.errors import PublicAccessBlocked, RequestInvalid
-from dynafs.http.acls import check_may_set, reading_acl, replace_acl
 from dynafs.http.native.queries import AclQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
+from dynafs.http.shared.acls import check_may_set, reading_acl, replace_acl
 from dynafs.services import Services
 
 

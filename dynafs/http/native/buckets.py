@@ -31,7 +31,7 @@ from dynafs.http.access.conditions import (
 )
 from dynafs.http.access.listing_slot import in_listing_slot
 from dynafs.http.access.permissions import Access
-from dynafs.http.fields import write_condition_of
+from dynafs.http.headers.fields import write_condition_of
 from dynafs.http.native.cursors import cursor_of, position_of
 from dynafs.http.native.history.past import past_page
 from dynafs.http.native.permissions import as_listed

@@ -9,11 +9,11 @@ from dynafs.core.files.manifest import CHUNK_ID_SIZE_BYTES
 from dynafs.core.files.ranges import ByteRange
 from dynafs.errors import NotFound, RequestInvalid
 from dynafs.http.connections.outflow import Outflow
-from dynafs.http.download import whole
-from dynafs.http.fields import conditions_of
+from dynafs.http.headers.fields import conditions_of
 from dynafs.http.responses import not_modified_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import OCTETS, Call
+from dynafs.http.shared.download import whole
 from dynafs.services import Services
 
 

@@ -15,15 +15,15 @@ from dynafs.core.files.history.changes import Purge
 from dynafs.core.wire.session_token import OwnWrite
 from dynafs.errors import DynafsError, RequestInvalid
 from dynafs.http.access.conditions import precondition_facts
-from dynafs.http.bucket_errors import with_bucket
-from dynafs.http.deletes import note_failed, note_purged
 from dynafs.http.errors import status_of
-from dynafs.http.failures import note_failure
-from dynafs.http.fields import write_condition_of
+from dynafs.http.headers.fields import write_condition_of
+from dynafs.http.native.own_writes import sent_token
 from dynafs.http.native.queries import QuorumQuery
-from dynafs.http.own_writes import sent_token
+from dynafs.http.pipeline.bucket_errors import with_bucket
+from dynafs.http.pipeline.failures import note_failure
 from dynafs.http.responses import json_response
 from dynafs.http.routing.route import Call
+from dynafs.http.shared.deletes import note_failed, note_purged
 from dynafs.objects.gateway import QuorumOverride, Write
 from dynafs.objects.gateway.deletion import Removal
 from dynafs.services import Services

@@ -19,22 +19,21 @@ from dynafs.core.files import FileName, Record, Version
 from dynafs.core.wire.session_token import SessionToken
 from dynafs.errors import DynafsError, NotFound, RequestInvalid
 from dynafs.http.access.callers import Caller
-from dynafs.http.bodies import body_of
 from dynafs.http.connections.feeder import STEP_BYTES
 from dynafs.http.connections.pace import Pace
-from dynafs.http.download import Sender
-from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.fast_path.request import FastRequest
-from dynafs.http.fields import conditions_of, write_condition_of
+from dynafs.http.headers.fields import conditions_of, write_condition_of
+from dynafs.http.headers.upload_headers import content_type_of
 from dynafs.http.native.history.locks import LockRoutes
 from dynafs.http.native.history.past import wanted_version_id
 from dynafs.http.native.operating.owners import owners_header
+from dynafs.http.native.own_writes import sent_token, session_field
 from dynafs.http.native.permissions import access_of
 from dynafs.http.native.queries import DeleteQuery, QuorumQuery, ReadQuery
+from dynafs.http.native.request_keys import request_key
 from dynafs.http.native.writes import body_info_of, write_of
-from dynafs.http.own_writes import sent_token, session_field
-from dynafs.http.request import Request
-from dynafs.http.request_keys import request_key
+from dynafs.http.pipeline.ready import ReadyResponse
+from dynafs.http.pipeline.request import Request
 from dynafs.http.responses import (
     file_url,
     siblings_response,
@@ -43,7 +42,8 @@ from dynafs.http.responses import (
     version_id_field,
 )
 from dynafs.http.routing.route import Call
-from dynafs.http.upload_headers import content_type_of
+from dynafs.http.shared.bodies import body_of
+from dynafs.http.shared.download import Sender
 from dynafs.objects.events.event import Actor
 from dynafs.objects.gateway import BodyInfo, QuorumOverride, Write, Written
 from dynafs.services import Services

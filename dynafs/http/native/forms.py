@@ -16,19 +16,19 @@ from dynafs.http.access.conditions import (
     metadata_facts,
     precondition_facts,
 )
-from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
-from dynafs.http.disposition import boundary_of
-from dynafs.http.fields import Headers, check_write_fields
-from dynafs.http.form import Form
+from dynafs.http.headers.disposition import boundary_of
+from dynafs.http.headers.fields import Headers, check_write_fields
+from dynafs.http.headers.upload_headers import metadata_of
+from dynafs.http.native.own_writes import sent_token
 from dynafs.http.native.queries import QuorumQuery
+from dynafs.http.native.request_keys import request_key
 from dynafs.http.native.writes import body_info_of, write_of
-from dynafs.http.own_writes import sent_token
-from dynafs.http.request_keys import request_key
 from dynafs.http.responses import json_response, stored_file
 from dynafs.http.routing.parameters import decoded
 from dynafs.http.routing.route import Call
-from dynafs.http.upload_headers import metadata_of
+from dynafs.http.shared.bodies import body_of
+from dynafs.http.shared.form import Form
 from dynafs.services import Services
 
 #: Header fields about one file, {lower case: name}. On the request of a form it would be unclear of which.

@@ -3,9 +3,9 @@
 from dynafs.api.headers import FORMAT, IDEMPOTENCY_KEY, SPEC_FORMAT
 from dynafs.core.files.ranges import RANGE_COUNT_MAX
 from dynafs.core.files.version import HEADER_FIELDS
-from dynafs.http.request_keys import KEY_LENGTH_MAX
+from dynafs.http.headers.upload_headers import METADATA_SIZE_BYTES_MAX
+from dynafs.http.native.request_keys import KEY_LENGTH_MAX
 from dynafs.http.routing.route import HeaderField
-from dynafs.http.upload_headers import METADATA_SIZE_BYTES_MAX
 
 _TEXT = {"type": "string"}
 _TAGS = {"type": "string", "pattern": r'^(\*|"[!#-~]*")$'}

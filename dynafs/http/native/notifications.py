@@ -4,13 +4,13 @@ from aiohttp import web
 
 from dynafs.api.notifications import FileEvent, Notifications
 from dynafs.core.files.notifications import SETTING, EventFilter, rules_of
-from dynafs.http.fields import write_condition_of
-from dynafs.http.listening import stream_events
+from dynafs.http.headers.fields import write_condition_of
 from dynafs.http.native.queries import WatchQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
-from dynafs.http.streams import SERVER_SENT, server_sent
+from dynafs.http.shared.listening import stream_events
+from dynafs.http.shared.streams import SERVER_SENT, server_sent
 from dynafs.objects.catalog.bucket_settings import setting_etag
 from dynafs.objects.events.event import Event
 from dynafs.services import Services

@@ -4,7 +4,7 @@ from aiohttp import web
 
 from dynafs.api.outcomes import Outcome
 from dynafs.errors import OutcomeUnknown, RequestUnderWay
-from dynafs.http.request_keys import check_key
+from dynafs.http.native.request_keys import check_key
 from dynafs.http.responses import json_response, stored_file
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call

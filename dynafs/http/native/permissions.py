@@ -21,9 +21,9 @@ from dynafs.http.access.conditions import (
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.permit import Permit
 from dynafs.http.access.proxies import Peer
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
+from dynafs.http.headers.upload_headers import metadata_of
 from dynafs.http.routing.parameters import query_pairs
-from dynafs.http.upload_headers import metadata_of
 from dynafs.objects.gateway import Attributes
 from dynafs.services import Services
 

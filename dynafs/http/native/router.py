@@ -17,18 +17,18 @@ from dynafs.http.access.conditions import (
     present,
 )
 from dynafs.http.access.permissions import Access
-from dynafs.http.bodies import json_body, small_body
 from dynafs.http.errors import error_response
 from dynafs.http.fast_path.request import FastRequest
-from dynafs.http.fields import check_fields
+from dynafs.http.headers.fields import check_fields
 from dynafs.http.native.files import FileRoutes
 from dynafs.http.native.operation_names import operation_name
 from dynafs.http.native.permissions import access_of
 from dynafs.http.native.route_table import ALIASES, RESOURCES
-from dynafs.http.request import OBJECTS, Request
+from dynafs.http.pipeline.request import OBJECTS, Request
 from dynafs.http.routing.parameters import QueryParser, file_name, limits_of, query_pairs
 from dynafs.http.routing.path_tree import PathTree
 from dynafs.http.routing.route import AnyRoute, Call, JsonBody
+from dynafs.http.shared.bodies import json_body, small_body
 from dynafs.services import Services
 
 #: The method that every path has without a route.

@@ -5,12 +5,12 @@ from aiohttp import web
 from dynafs.api.tags import FileTags, Tags
 from dynafs.core.files import FileName
 from dynafs.core.files.tags import BUCKET_TAGS_MAX, FILE_TAGS_MAX, SETTING, decoded_tags, encoded_tags, tags_of
-from dynafs.http.fields import write_condition_of
+from dynafs.http.headers.fields import write_condition_of
 from dynafs.http.native.queries import TagsQuery
 from dynafs.http.responses import json_response, version_id_field
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
-from dynafs.http.tags import remove_tags, replace_tags, tagged_version
+from dynafs.http.shared.tags import remove_tags, replace_tags, tagged_version
 from dynafs.objects.catalog.bucket_settings import setting_etag
 from dynafs.services import Services
 

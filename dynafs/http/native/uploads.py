@@ -24,18 +24,18 @@ from dynafs.http.access.conditions import (
     metadata_facts,
 )
 from dynafs.http.access.listing_slot import in_listing_slot
-from dynafs.http.acls import acl_field_of_merge, acl_of_copy
-from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
+from dynafs.http.headers.upload_headers import check_content_type, check_user_metadata, expected_digests
 from dynafs.http.native.cursors import cursor_of, resumed
+from dynafs.http.native.own_writes import sent_token, session_field
 from dynafs.http.native.queries import AbortQuery, UploadsQuery
+from dynafs.http.native.request_keys import request_key
 from dynafs.http.native.writes import encryption_of, write_of
-from dynafs.http.own_writes import sent_token, session_field
-from dynafs.http.request_keys import request_key
 from dynafs.http.responses import json_response, stored_file
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call
-from dynafs.http.upload_headers import check_content_type, check_user_metadata, expected_digests
+from dynafs.http.shared.acls import acl_field_of_merge, acl_of_copy
+from dynafs.http.shared.bodies import body_of
 from dynafs.objects.gateway import Attributes, BodyInfo, CopySource, Write
 from dynafs.objects.multipart.open_uploads import OpenUpload
 from dynafs.objects.multipart.upload_records import LIFETIME_S, UploadSession

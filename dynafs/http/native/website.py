@@ -4,7 +4,7 @@ from aiohttp import web
 
 from dynafs.core.files.website import SETTING, Website, website_of
 from dynafs.core.wire import features
-from dynafs.http.fields import write_condition_of
+from dynafs.http.headers.fields import write_condition_of
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call

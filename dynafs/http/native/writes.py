@@ -6,11 +6,11 @@ from dynafs.cluster.admission.reservation import Client
 from dynafs.core.files import FileName
 from dynafs.errors import RequestInvalid
 from dynafs.http.access.permissions import Access
-from dynafs.http.acls import acl_field_of_merge
-from dynafs.http.fields import Headers, write_condition_of
+from dynafs.http.headers.fields import Headers, write_condition_of
+from dynafs.http.headers.upload_headers import content_type_of, expected_digests, metadata_of
 from dynafs.http.native.queries import QuorumQuery
 from dynafs.http.routing.parameters import context_of
-from dynafs.http.upload_headers import content_type_of, expected_digests, metadata_of
+from dynafs.http.shared.acls import acl_field_of_merge
 from dynafs.objects.contents.outcomes import RequestKey
 from dynafs.objects.gateway import SSE_S3, BodyInfo, Encryption, QuorumOverride, Write
 from dynafs.objects.gateway.requests import NO_OVERRIDE

@@ -6,8 +6,8 @@ from dynafs.core.files import FileName, Version
 from dynafs.errors import DynafsError, RateLimited, Unauthorized
 from dynafs.http.access.callers import Caller
 from dynafs.http.access.proxies import Peer
-from dynafs.http.dialect import Dialect
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
+from dynafs.http.pipeline.dialect import Dialect
 from dynafs.http.recording.redaction import bounded, without_stray_query
 
 REFUSED_STATUSES = (401, 403, 429)

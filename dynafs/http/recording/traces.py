@@ -8,7 +8,7 @@ from dynafs.core.access.session import SessionKey
 from dynafs.http.access.callers import CONSOLE_HEADER
 from dynafs.http.access.proxies import client_address
 from dynafs.http.access.session import SESSION_COOKIE
-from dynafs.http.dialect import NATIVE
+from dynafs.http.pipeline.dialect import NATIVE
 from dynafs.http.recording.record import RequestRecord
 from dynafs.http.recording.redaction import FIELD_SIZE_MAX, bounded, redacted
 

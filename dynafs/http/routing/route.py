@@ -9,7 +9,7 @@ from aiohttp import web
 from dynafs.core.access import Action
 from dynafs.http.access.callers import Caller
 from dynafs.http.access.permissions import Access
-from dynafs.http.request import Request
+from dynafs.http.pipeline.request import Request
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.services import Services
 

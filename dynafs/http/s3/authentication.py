@@ -9,7 +9,7 @@ import msgspec
 from dynafs.core.access.signature_v4 import SESSION_TOKEN, UNSIGNED, signing_key
 from dynafs.errors import RequestInvalid, Unauthorized
 from dynafs.http.access.callers import Caller, Callers
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
 from dynafs.http.s3.bodies import FRAMINGS, Payload, check_payload_kind
 from dynafs.http.s3.chunked import ChunkSigner
 from dynafs.http.s3.errors import S3Error, SignatureRefused

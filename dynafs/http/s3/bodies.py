@@ -18,14 +18,14 @@ from dynafs.cluster.admission.budget import ByteBudget
 from dynafs.core.access.signature_v4 import UNSIGNED
 from dynafs.core.files.version import CHECKSUM_TYPE_FIELD, checksum_field
 from dynafs.errors import BodyIncomplete, DigestMismatch
-from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
-from dynafs.http.fields import Headers
-from dynafs.http.request import Request
+from dynafs.http.headers.fields import Headers
+from dynafs.http.pipeline.request import Request
 from dynafs.http.s3.checksums import SIZES_BYTES, new_checksum
 from dynafs.http.s3.chunked import ChunkedDecoder, ChunkSigner
 from dynafs.http.s3.documents import SIZE_BYTES_MAX
 from dynafs.http.s3.errors import S3Error
+from dynafs.http.shared.bodies import body_of
 from dynafs.local.threads.pool import compute
 from dynafs.objects.contents.digests import ExpectedDigest
 

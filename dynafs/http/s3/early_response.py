@@ -6,7 +6,7 @@ The id of a new version is decided by its commit, so an early response cannot ha
 from collections.abc import Mapping
 
 from dynafs.errors import DynafsError
-from dynafs.http.request import EarlyResponse
+from dynafs.http.pipeline.request import EarlyResponse
 from dynafs.http.s3.call import S3Call, copy_source_in
 from dynafs.http.s3.documents import PROLOG
 from dynafs.services import Services

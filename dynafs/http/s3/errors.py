@@ -5,8 +5,8 @@ from http import HTTPStatus
 from typing import NamedTuple
 
 from dynafs import errors
-from dynafs.http.dialect import Dialect
 from dynafs.http.errors import status_of
+from dynafs.http.pipeline.dialect import Dialect
 from dynafs.http.responses import http_date
 from dynafs.http.s3.documents import XmlRefused, document
 

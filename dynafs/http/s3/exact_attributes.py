@@ -30,14 +30,14 @@ from dynafs.core.files import Version
 from dynafs.core.files.encoded_words import decoded
 from dynafs.core.files.version import HEADER_FIELDS, TAGS_FIELD
 from dynafs.http.access.conditions import metadata_facts, tag_facts
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
+from dynafs.http.headers.upload_headers import METADATA_SIZE_BYTES_MAX
 from dynafs.http.s3.call import META_PREFIX, S3Call, attributes_of
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.forms.fields import FIELDS_SIZE_BYTES_MAX
 from dynafs.http.s3.permissions import CHECKED_ELSEWHERE
 from dynafs.http.s3.subresources.tags import HEADER as TAGS_HEADER
 from dynafs.http.s3.subresources.tags import given_field
-from dynafs.http.upload_headers import METADATA_SIZE_BYTES_MAX
 from dynafs.objects.gateway import Attributes
 from dynafs.services import Services
 

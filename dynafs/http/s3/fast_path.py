@@ -11,7 +11,7 @@ from dynafs.http.fast_path.header_section import head_size_bytes_max
 from dynafs.http.fast_path.reads import parse_s3_read
 from dynafs.http.fast_path.request import BODY_SIZE_BYTES_MAX
 from dynafs.http.fast_path.writes import parse_s3_write
-from dynafs.http.request import Request
+from dynafs.http.pipeline.request import Request
 from dynafs.http.s3.header_names import KEY_HEADERS
 from dynafs.http.s3.hosts import BucketHosts
 from dynafs.http.s3.minio import API_BUCKET

@@ -17,14 +17,14 @@ from dynafs.core.files import FileName, Version
 from dynafs.core.files.acls import acl_of
 from dynafs.core.files.name import PATH_SIZE_BYTES_MAX, common_prefix
 from dynafs.http.access.listing_slot import in_listing_slot
-from dynafs.http.acls import visible_acl
-from dynafs.http.fast_path.ready import ReadyResponse
+from dynafs.http.pipeline.ready import ReadyResponse
 from dynafs.http.s3.call import OWNER, S3Call, iso_times, xml_response
 from dynafs.http.s3.documents import Markup, escaped, rendered
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.etags import listed_etags
 from dynafs.http.s3.minio import listed_metadata
 from dynafs.http.s3.versions import action_on
+from dynafs.http.shared.acls import visible_acl
 from dynafs.objects.catalog.row_pages import BEHIND
 from dynafs.services import Services
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from dynafs.core.access.signature_v4 import SKEW_S_MAX
 from dynafs.core.wire.hashing import mac_of
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.header_names import CUSTOMER, HOLDERS_KEY
 from dynafs.http.s3.parsing import V2_PREFIX, S3Request, Scheme

@@ -18,8 +18,8 @@ from dynafs.core.access.signature_v4 import QUERY_FIELDS_CACHED_MAX
 from dynafs.core.files.version import HEADER_FIELDS
 from dynafs.errors import NameInvalid
 from dynafs.http.access.origins import origin_form
-from dynafs.http.fields import TOKEN, Headers, check_single
-from dynafs.http.forwarded import forwarded_part
+from dynafs.http.headers.fields import TOKEN, Headers, check_single
+from dynafs.http.headers.forwarded import forwarded_part
 from dynafs.http.routing.parameters import decoded
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.header_names import HeaderNames, sort_names

@@ -24,7 +24,7 @@ from dynafs.http.access.conditions import (
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.permit import Permit
 from dynafs.http.access.proxies import Peer
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
 from dynafs.http.s3.call import attributes_of, copy_source_in, number_in
 from dynafs.http.s3.parsing import S3Request, Scheme
 from dynafs.http.s3.subresources.locks import lock_in

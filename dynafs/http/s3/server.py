@@ -14,11 +14,11 @@ from dynafs.http.connections.certificate import ServerCertificate
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
 from dynafs.http.connections.listener import Listener, connecting, request_factory
-from dynafs.http.exchange import Exchange
 from dynafs.http.fast_path.direct_connection import DirectConnection
-from dynafs.http.fast_path.ready import ReadyResponse
-from dynafs.http.fields import check_transfer_coding
-from dynafs.http.request import OBJECTS, ClientRequest, Frontend, GeneralPathNeeded, Request
+from dynafs.http.headers.fields import check_transfer_coding
+from dynafs.http.pipeline.exchange import Exchange
+from dynafs.http.pipeline.ready import ReadyResponse
+from dynafs.http.pipeline.request import OBJECTS, ClientRequest, Frontend, GeneralPathNeeded, Request
 from dynafs.http.responses import sandbox_fields
 from dynafs.http.s3 import sts
 from dynafs.http.s3.authentication import Authenticator

@@ -38,7 +38,7 @@ from dynafs.core.access.signature_v4 import (
     signing_key,
     string_to_sign,
 )
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.header_names import CUSTOMER, HOLDERS_KEY
 from dynafs.http.s3.parsing import V4_QUERY_FIELDS, Pairs, S3Request

@@ -11,8 +11,8 @@ from dynafs.config import HttpSettings, S3Settings
 from dynafs.core.files.envelope import KEY_SIZE_BYTES, Envelope
 from dynafs.errors import NotSupported
 from dynafs.http.access.proxies import is_confidential
-from dynafs.http.fields import Headers
-from dynafs.http.request import Request
+from dynafs.http.headers.fields import Headers
+from dynafs.http.pipeline.request import Request
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.header_names import CUSTOMER, ENCRYPTION, KeyHeaders
 from dynafs.objects.gateway import SSE_S3, Encryption

@@ -11,7 +11,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from dynafs.errors import NotSupported
-from dynafs.http.fields import WRITE_METHODS, Headers
+from dynafs.http.headers.fields import WRITE_METHODS, Headers
 from dynafs.http.s3.checksums import check_algorithm
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.header_names import CACHED_MAX, CUSTOMER, ENCRYPTION

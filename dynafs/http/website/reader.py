@@ -11,10 +11,10 @@ from dynafs.core.files.version import HEADER_FIELDS
 from dynafs.errors import DynafsError, Unauthorized
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.permit import Permit
-from dynafs.http.download import Sender, single_range
-from dynafs.http.fields import conditions_of
-from dynafs.http.request import Request
+from dynafs.http.headers.fields import conditions_of
+from dynafs.http.pipeline.request import Request
 from dynafs.http.responses import BODY_FIELDS, http_date
+from dynafs.http.shared.download import Sender, single_range
 
 
 class SiteFile(NamedTuple):

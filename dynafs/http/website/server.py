@@ -18,15 +18,15 @@ from dynafs.http.access.permissions import Access
 from dynafs.http.access.permit import Permit
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.listener import Listener, connecting, request_factory
-from dynafs.http.dialect import Dialect
-from dynafs.http.download import Sender
-from dynafs.http.failures import note_failure
-from dynafs.http.fast_path.ready import ReadyResponse
-from dynafs.http.request import OBJECTS, ClientRequest, Frontend, Request
+from dynafs.http.pipeline.dialect import Dialect
+from dynafs.http.pipeline.failures import note_failure
+from dynafs.http.pipeline.ready import ReadyResponse
+from dynafs.http.pipeline.request import OBJECTS, ClientRequest, Frontend, Request
 from dynafs.http.routing.parameters import decoded
 from dynafs.http.s3.errors import S3, error_parts, refusal_of
 from dynafs.http.s3.server import S3Surroundings
 from dynafs.http.s3.subresources.cors import VARY_ORIGIN, Pages
+from dynafs.http.shared.download import Sender
 from dynafs.http.website.hosts import SiteHosts
 from dynafs.http.website.reader import SiteReader
 from dynafs.services import Services

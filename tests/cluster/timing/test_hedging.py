@@ -7,7 +7,7 @@ from aiohttp import ClientSession
 
 from dynafs.cluster.timing.hedging import BURST, LAG_MAX_S, SHARE, Hedges
 from dynafs.core.files import FileName
-from dynafs.http.download import whole
+from dynafs.http.shared.download import whole
 from dynafs.objects.gateway import BodyInfo, Write
 from dynafs.sim.environment.loop import run_virtually
 from dynafs.sim.environment.network import NetworkConditions

@@ -13,7 +13,7 @@ import msgspec
 import pytest
 from multidict import CIMultiDict, CIMultiDictProxy
 
-from dynafs.http.request import ClientRequest
+from dynafs.http.pipeline.request import ClientRequest
 from dynafs.local.observe import metrics
 from tests.support.native.fast_path import next_response
 from tests.support.s3.both_paths import _VARYING, BANNED, BODY, CLIENT, ETAG, FOR, PAGE, Node, request

@@ -8,8 +8,8 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from dynafs.http.exchange import Exchange
 from dynafs.http.fast_path.reads import parse_s3_read
+from dynafs.http.pipeline.exchange import Exchange
 from tests.support.native.fast_path import responses
 from tests.support.s3.servers import SECRET, S3Client
 

@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 from urllib3.util import wait_for_read
 
 from dynafs.errors import BodyIncomplete
-from dynafs.http.exchange import Exchange
 from dynafs.http.fast_path.writes import CHUNKS_MAX, chunked_body, parse_s3_write
+from dynafs.http.pipeline.exchange import Exchange
 from tests.support.native.fast_path import (
     HOST,
     KIB,
@@ -323,7 +323,7 @@ async def test_delayed_write_gets_heartbeats(two_buckets, answered: list[str], m
     server, _ = two_buckets
     monkeypatch.setattr("dynafs.cluster.admission.budget.DELAY_S", 0)
     monkeypatch.setattr("dynafs.cluster.admission.budget.CHECK_INTERVAL_S", 0.01)
-    monkeypatch.setattr("dynafs.http.heartbeat.SILENCE_S_MAX", 0.01)
+    monkeypatch.setattr("dynafs.http.pipeline.heartbeat.SILENCE_S_MAX", 0.01)
     buffers = server.cluster.nodes["n1"].services.upload_buffers
     reader, writer = await asyncio.open_connection("127.0.0.1", urlsplit(server.url).port)
     with await buffers.take(buffers.size_bytes):

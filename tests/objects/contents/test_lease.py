@@ -4,7 +4,7 @@ import pytest
 
 from dynafs.core.files import FileName
 from dynafs.errors import WriteQuorumLost
-from dynafs.http.download import whole
+from dynafs.http.shared.download import whole
 from dynafs.objects.gateway import BodyInfo, Write
 
 NAME, BODY = FileName("demo", "f"), bytes(200_000)

@@ -13,7 +13,7 @@ from dynafs.cli.files.local_tree import LocalFile, state_of
 from dynafs.client import DynafsClient
 from dynafs.core.files import BucketPolicy, FileName, Version
 from dynafs.errors import DigestMismatch
-from dynafs.http.download import whole
+from dynafs.http.shared.download import whole
 from dynafs.local.threads.pool import HANDED_SIZE_BYTES_MIN
 from dynafs.objects.contents import digests
 from dynafs.objects.contents.chunker import BodyInfo, UploadPlan

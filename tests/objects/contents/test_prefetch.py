@@ -112,7 +112,7 @@ async def test_only_a_disk_that_has_proved_fast_is_read_instead_of_advised(
 @pytest.mark.parametrize("case", ["plain", "coded", "encrypted", "fast disk"])
 async def test_paced_download_has_its_range_loaded_in_long_runs(make_cluster, session, loads, monkeypatch, case):
     """A hard disk would otherwise seek for each small read. A fast one is spared what the client may never take."""
-    monkeypatch.setattr("dynafs.http.download.CROWD_COUNT", 0)
+    monkeypatch.setattr("dynafs.http.shared.download.CROWD_COUNT", 0)
     monkeypatch.setattr("dynafs.http.connections.feeder.FAST_S", -1)
     monkeypatch.setattr(prefetch, "JUDGED_COUNT", 0 if case == "fast disk" else 1000)
     monkeypatch.setattr(PosixFile, "read_through", PosixFile.start_reading)

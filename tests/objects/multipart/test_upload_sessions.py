@@ -8,7 +8,7 @@ import pytest
 
 from dynafs.core.files import FileName, Version
 from dynafs.errors import PartInvalid, PartOrderInvalid, PartsIncomplete, PartTooSmall
-from dynafs.http.download import whole
+from dynafs.http.shared.download import whole
 from dynafs.objects.contents.chunker import BodyInfo, UploadPlan
 from dynafs.objects.contents.publish import WriteTarget
 from dynafs.objects.multipart.open_uploads import OpenUpload

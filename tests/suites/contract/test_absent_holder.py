@@ -28,8 +28,8 @@ READ_TIMEOUT_S = 4
 def _long_wait(monkeypatch):
     monkeypatch.setattr("dynafs.objects.contents.claims.MOVE_BYTES_PER_S", 1)
     monkeypatch.setattr("dynafs.objects.contents.claims.WAIT_S_MAX", 600)
-    monkeypatch.setattr("dynafs.http.heartbeat.SPACE_INTERVAL_S", 0.1)
-    monkeypatch.setattr("dynafs.http.heartbeat.SILENCE_S_MAX", 0.5)
+    monkeypatch.setattr("dynafs.http.pipeline.heartbeat.SPACE_INTERVAL_S", 0.1)
+    monkeypatch.setattr("dynafs.http.pipeline.heartbeat.SILENCE_S_MAX", 0.5)
     monkeypatch.setattr("dynafs.client.requests.connection.IDLE_TIMEOUT_S", READ_TIMEOUT_S)
 
 
@@ -127,7 +127,7 @@ async def test_copy_ends_though_its_node_is_the_next_to_stop(one):
 
 async def test_moves_wait_for_memory_and_end_when_the_holder_is_back(tmp_path, monkeypatch):
     monkeypatch.setattr("dynafs.objects.contents.claims.WAIT_S_MAX", 0)
-    monkeypatch.setattr("dynafs.http.heartbeat.SPACE_INTERVAL_S", 0.3)
+    monkeypatch.setattr("dynafs.http.pipeline.heartbeat.SPACE_INTERVAL_S", 0.3)
     async with deploy(tmp_path) as one:
         await turn_code_on(one.cluster)
         await one.cluster.stop("n1")

@@ -312,8 +312,8 @@ async def test_download_lasts_as_long_as_its_rights(one, kind, change, monkeypat
 
 
 async def test_paced_read_that_outlasts_its_rights_is_not_sent(one, monkeypatch) -> None:
-    monkeypatch.setattr("dynafs.http.download.CROWD_COUNT", 0)
-    monkeypatch.setattr("dynafs.http.download.SLICE_SIZE_BYTES", 0)
+    monkeypatch.setattr("dynafs.http.shared.download.CROWD_COUNT", 0)
+    monkeypatch.setattr("dynafs.http.shared.download.SLICE_SIZE_BYTES", 0)
     await put(one)
     with pytest.raises(ClientPayloadError):
         await during(one, download(one, "native"), services_of(one).files, "read_span", revoke)

@@ -22,7 +22,7 @@ TIMEOUT_S = 3
 
 async def test_clients_outlast_a_send_budget_that_slow_peers_hold(tmp_path, monkeypatch):
     monkeypatch.setattr("dynafs.objects.contents.read_ahead.DELAY_S", 0.2)
-    monkeypatch.setattr("dynafs.http.heartbeat.SILENCE_S_MAX", 0.5)
+    monkeypatch.setattr("dynafs.http.pipeline.heartbeat.SILENCE_S_MAX", 0.5)
     asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(16))
     async with deploy(tmp_path, 1, body_stall_timeout_s=TIMEOUT_S, body_rate_window_s=TIMEOUT_S) as one:
         await one.cluster.stop("n1")

@@ -15,9 +15,9 @@ from dynafs.http.access.conditions import (
     lock_facts,
 )
 from dynafs.http.access.permissions import Access
-from dynafs.http.fields import write_condition_of
+from dynafs.http.headers.fields import write_condition_of
 from dynafs.http.native.queries import DeleteQuery, LegalHoldQuery, RetentionQuery
-from dynafs.http.request_keys import request_key
+from dynafs.http.native.request_keys import request_key
 from dynafs.http.responses import version_id_field
 from dynafs.http.routing.route import Call
 from dynafs.objects.gateway import QuorumOverride

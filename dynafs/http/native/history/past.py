@@ -20,14 +20,14 @@ from dynafs.http.access.conditions import (
     VERSION_ID,
 )
 from dynafs.http.access.permissions import Access
-from dynafs.http.acls import acl_of_restored
-from dynafs.http.deletes import note_failed
 from dynafs.http.native.cursors import cursor_of, resumed
 from dynafs.http.native.permissions import as_listed
 from dynafs.http.native.queries import FilesQuery, VersionQuery
 from dynafs.http.responses import json_response, listed_file
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
+from dynafs.http.shared.acls import acl_of_restored
+from dynafs.http.shared.deletes import note_failed
 from dynafs.objects.gateway.history import Restore, Restored
 from dynafs.services import Services
 

@@ -13,14 +13,14 @@ from dynafs.core.files.layout import Layout
 from dynafs.core.files.tags import tags_of
 from dynafs.core.ring import file_hash, partition_of
 from dynafs.core.ring.fragments import slot_of
-from dynafs.http.acls import visible_acl
 from dynafs.http.native.history.locks import visible_lock
 from dynafs.http.native.history.past import wanted_version_id
 from dynafs.http.native.queries import ExplainQuery, MetadataQuery
 from dynafs.http.responses import file_version, json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
-from dynafs.http.tags import reading_tags
+from dynafs.http.shared.acls import visible_acl
+from dynafs.http.shared.tags import reading_tags
 from dynafs.objects.gateway import QuorumOverride
 from dynafs.services import Services
 

@@ -13,9 +13,9 @@ from dynafs.core.access.policy.key_policies import key_policy_text
 from dynafs.core.access.policy.visitors import opens_files
 from dynafs.core.files.name import check_bucket
 from dynafs.errors import NotFound, PolicyInvalid
-from dynafs.http.fields import write_condition_of
+from dynafs.http.headers.fields import write_condition_of
 from dynafs.http.native.queries import AccessQuery
-from dynafs.http.request import Request
+from dynafs.http.pipeline.request import Request
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call

@@ -20,8 +20,8 @@ from dynafs.errors import RequestInvalid, Unauthorized
 from dynafs.http.access.callers import Caller, Callers
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.session import end_of_session
-from dynafs.http.endpoints import endpoints_for
-from dynafs.http.forwarded import uses_tls
+from dynafs.http.headers.forwarded import uses_tls
+from dynafs.http.native.endpoints import endpoints_for
 from dynafs.http.native.missing_buckets import has_bucket
 from dynafs.http.native.queries import SessionQuery
 from dynafs.http.responses import json_response

@@ -6,7 +6,7 @@ from dynafs.admin.tracing.trace import RequestTrace
 from dynafs.api.operating.trace_updates import TraceQuery, TraceUpdate
 from dynafs.http.access.permit import RECHECK_S
 from dynafs.http.routing.route import Call
-from dynafs.http.streams import SERVER_SENT, News, server_sent, stream
+from dynafs.http.shared.streams import SERVER_SENT, News, server_sent, stream
 from dynafs.services import Services
 
 

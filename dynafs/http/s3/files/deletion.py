@@ -19,16 +19,16 @@ from dynafs.http.access.conditions import (
     IF_MATCH,
     present,
 )
-from dynafs.http.bucket_errors import with_bucket
-from dynafs.http.deletes import note_failed, note_purged
-from dynafs.http.failures import note_failure
-from dynafs.http.fast_path.ready import ReadyResponse
+from dynafs.http.pipeline.bucket_errors import with_bucket
+from dynafs.http.pipeline.failures import note_failure
+from dynafs.http.pipeline.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, retry_key_of, write_condition_of, xml_response
 from dynafs.http.s3.documents import Content, Element
 from dynafs.http.s3.errors import MARKER_HEADER, VERSION_HEADER, S3Error, refusal_of
 from dynafs.http.s3.etags import stored_condition
 from dynafs.http.s3.subresources.locks import bypasses_governance
 from dynafs.http.s3.versions import action_on, is_versioned, named_version
+from dynafs.http.shared.deletes import note_failed, note_purged
 from dynafs.objects.contents.outcomes import RequestKey
 from dynafs.objects.gateway import Write
 from dynafs.objects.gateway.deletion import Removal

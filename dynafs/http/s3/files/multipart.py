@@ -14,7 +14,7 @@ from dynafs.core.files.ranges import ByteRange
 from dynafs.core.files.version import CHECKSUM_TYPE_FIELD, checksum_field
 from dynafs.errors import NotFound, OutcomeUnknown, RangeNotSatisfiable, VersionIsMarker
 from dynafs.http.access.listing_slot import in_listing_slot
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
 from dynafs.http.s3.call import (
     OWNER,
     S3Call,

@@ -19,11 +19,9 @@ from dynafs.core.files.ranges import ByteRange
 from dynafs.core.files.tags import tags_of
 from dynafs.core.files.version import CHECKSUM_TYPE_FIELD, REDIRECT_FIELD, S3_HEADER_FIELDS, TAGS_FIELD
 from dynafs.errors.counts import counted
-from dynafs.http.acls import acl_of_copy
-from dynafs.http.download import Sender, single_range
-from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.fast_path.request import FastRequest, Incoming
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
+from dynafs.http.pipeline.ready import ReadyResponse
 from dynafs.http.responses import http_date
 from dynafs.http.s3 import authentication
 from dynafs.http.s3.call import (
@@ -65,6 +63,8 @@ from dynafs.http.s3.versions import (
     reading_copy_source,
     version_field,
 )
+from dynafs.http.shared.acls import acl_of_copy
+from dynafs.http.shared.download import Sender, single_range
 from dynafs.objects.gateway import SSE_S3, UNCHANGED, Attributes, BodyInfo, CopySource
 from dynafs.objects.multipart.upload_sessions import PARTS_MAX
 from dynafs.services import Services

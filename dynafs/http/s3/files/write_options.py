@@ -1,7 +1,7 @@
 """What the headers of a PutObject ask for besides the body."""
 
 from dynafs.core.files.history.locks import NO_LOCK, Lock
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
 from dynafs.http.s3.call import S3Call, attributes_of
 from dynafs.http.s3.sse import asked_encryption
 from dynafs.http.s3.subresources.acl import acl_field, given_acl

@@ -9,13 +9,13 @@ from typing import NamedTuple
 from dynafs.core.access.signature_v4 import Scope, sign, signing_key
 from dynafs.core.wire.hashing import mac_of
 from dynafs.errors import RequestInvalid
-from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
-from dynafs.http.disposition import boundary_of
-from dynafs.http.form import Form
-from dynafs.http.request import ClientRequest
+from dynafs.http.headers.disposition import boundary_of
+from dynafs.http.pipeline.request import ClientRequest
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.signature import credential_in
+from dynafs.http.shared.bodies import body_of
+from dynafs.http.shared.form import Form
 
 #: Of all fields before the file, as on Amazon.
 FIELDS_SIZE_BYTES_MAX = 20_000

@@ -24,10 +24,10 @@ from dynafs.http.access.conditions import (
 )
 from dynafs.http.access.permissions import Access
 from dynafs.http.connections.pace import Pace
-from dynafs.http.exchange import Exchange
-from dynafs.http.fast_path.ready import ReadyResponse
-from dynafs.http.fields import Headers
-from dynafs.http.request import ClientRequest
+from dynafs.http.headers.fields import Headers
+from dynafs.http.pipeline.exchange import Exchange
+from dynafs.http.pipeline.ready import ReadyResponse
+from dynafs.http.pipeline.request import ClientRequest
 from dynafs.http.responses import stored_file
 from dynafs.http.s3.authentication import Authenticator, refuse_signature
 from dynafs.http.s3.bodies import checked, form_digests

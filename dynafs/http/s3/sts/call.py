@@ -8,7 +8,7 @@ from dynafs.core.access.session import DURATION_S_MAX, DURATION_S_MIN, SessionKe
 from dynafs.errors import RequestInvalid
 from dynafs.http.access.callers import Caller
 from dynafs.http.oidc.identities import WebIdentities
-from dynafs.http.request import ClientRequest
+from dynafs.http.pipeline.request import ClientRequest
 from dynafs.http.s3.call import iso_time
 from dynafs.http.s3.documents import Content
 from dynafs.objects.catalog.sessions import KnownSession

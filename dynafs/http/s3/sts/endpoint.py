@@ -10,11 +10,10 @@ from aiohttp import web
 from dynafs.core.access import Action
 from dynafs.errors import RequestInvalid
 from dynafs.http.access.callers import UNKNOWN
-from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
-from dynafs.http.exchange import Exchange
 from dynafs.http.oidc.identities import WebIdentities
-from dynafs.http.request import ClientRequest
+from dynafs.http.pipeline.exchange import Exchange
+from dynafs.http.pipeline.request import ClientRequest
 from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.parsing import S3Request, Scheme
 from dynafs.http.s3.permissions import access_of
@@ -22,6 +21,7 @@ from dynafs.http.s3.sts.call import Result, StsCall
 from dynafs.http.s3.sts.errors import STS, VERSION, StsError, sts_response
 from dynafs.http.s3.sts.signed_actions import assume_role, get_caller_identity
 from dynafs.http.s3.sts.web_identity import assume_role_with_client_grants, assume_role_with_web_identity
+from dynafs.http.shared.bodies import body_of
 from dynafs.services import Services
 
 #: It is read before its sender is known.

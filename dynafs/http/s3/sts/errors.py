@@ -13,7 +13,7 @@ from dynafs.errors import (
     RateLimited,
     SessionTooLarge,
 )
-from dynafs.http.dialect import Dialect
+from dynafs.http.pipeline.dialect import Dialect
 from dynafs.http.s3.documents import PROLOG, Content, rendered
 from dynafs.http.s3.errors import S3Refusal, refusal_of
 

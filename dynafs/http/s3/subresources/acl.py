@@ -14,13 +14,13 @@ from dynafs.core.files import FileName
 from dynafs.core.files.acls import PRIVATE, PUBLIC_READ, Acl, acl_of
 from dynafs.core.files.version import ACL_FIELD
 from dynafs.http.access.permissions import Access
-from dynafs.http.acls import check_may_set, reading_acl, replace_acl
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
 from dynafs.http.s3.call import OWNER, S3Call, xml_response
 from dynafs.http.s3.documents import Content, Element, parse
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.public_access_block import check_may_be_public, set_public_rights
 from dynafs.http.s3.versions import action_on, changed_in_place, version_field
+from dynafs.http.shared.acls import check_may_set, reading_acl, replace_acl
 from dynafs.services import Services
 
 HEADER = "X-Amz-Acl"

@@ -7,8 +7,8 @@ from aiohttp import web
 from dynafs.core.access.policy.patterns import Pattern, Patterns
 from dynafs.core.files.cors import SETTING, Cors, CorsRule
 from dynafs.errors import DynafsError
-from dynafs.http.fast_path.ready import ReadyResponse
-from dynafs.http.fields import Headers, joined
+from dynafs.http.headers.fields import Headers, joined
+from dynafs.http.pipeline.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.cors_rules import rules_in, shown

@@ -5,7 +5,7 @@ from aiohttp import web
 
 from dynafs.core.files import FileName, Version
 from dynafs.core.files.lifecycle import SETTING, Lifecycle
-from dynafs.http.fast_path.ready import ReadyResponse
+from dynafs.http.pipeline.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.lifecycle_filters import AndForm

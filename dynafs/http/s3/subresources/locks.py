@@ -9,7 +9,7 @@ from dynafs.core.files import FileName
 from dynafs.core.files.history.locks import NO_LOCK, Lock, Retention
 from dynafs.core.files.versioning import DefaultRetention, RetentionMode
 from dynafs.http.access.permissions import Access
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
 from dynafs.http.s3.documents import Element
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.unsupported import LOCK_HEADERS

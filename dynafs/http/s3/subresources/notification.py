@@ -8,12 +8,12 @@ from aiohttp import web
 
 from dynafs.core.access.targets import target_arn, target_of_arn
 from dynafs.core.files.notifications import EventFilter, NotificationRule
-from dynafs.http.fast_path.ready import ReadyResponse
-from dynafs.http.listening import stream_events
+from dynafs.http.pipeline.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.documents import Content, Element
 from dynafs.http.s3.errors import S3Error
-from dynafs.http.streams import PING_S, StreamFormat
+from dynafs.http.shared.listening import stream_events
+from dynafs.http.shared.streams import PING_S, StreamFormat
 from dynafs.objects.events.event import Event
 from dynafs.services import Services
 

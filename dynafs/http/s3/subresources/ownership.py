@@ -8,8 +8,8 @@ from aiohttp import web
 
 from dynafs.core.files.acl_controls import LEGACY_POLICY, Ownership
 from dynafs.core.files.acl_controls import OWNERSHIP as SETTING
-from dynafs.http.fast_path.ready import ReadyResponse
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
+from dynafs.http.pipeline.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.documents import Element
 from dynafs.http.s3.errors import S3Error

@@ -17,7 +17,7 @@ from dynafs.core.access.policy.visitors import opens_files
 from dynafs.core.access.rights import given_by
 from dynafs.core.files.acl_controls import LEGACY_POLICY
 from dynafs.errors import NotSafe, RingUndecided
-from dynafs.http.fast_path.ready import ReadyResponse
+from dynafs.http.pipeline.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
 from dynafs.objects.catalog.policies import policy_etag

@@ -13,7 +13,7 @@ from aiohttp import web
 from dynafs.core.access import BucketRight
 from dynafs.core.files.acl_controls import SWITCHES, AclSwitch, PolicySwitch, switches_of
 from dynafs.errors import PublicAccessBlocked
-from dynafs.http.fast_path.ready import ReadyResponse
+from dynafs.http.pipeline.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.ownership import check_has_acl

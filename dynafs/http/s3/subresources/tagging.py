@@ -3,12 +3,12 @@
 from aiohttp import web
 
 from dynafs.core.files.tags import BUCKET_TAGS_MAX, FILE_TAGS_MAX, SETTING, decoded_tags, tags_of
-from dynafs.http.fast_path.ready import ReadyResponse
+from dynafs.http.pipeline.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.tags import tag_set, tags_in
 from dynafs.http.s3.versions import changed_in_place, refusing_current_marker, version_field
-from dynafs.http.tags import remove_tags, replace_tags, tagged_version
+from dynafs.http.shared.tags import remove_tags, replace_tags, tagged_version
 from dynafs.services import Services
 
 

@@ -6,7 +6,7 @@ from urllib.parse import parse_qsl
 from dynafs.core.files.tags import FILE_TAGS_MAX, encoded_tags
 from dynafs.core.files.version import TAGS_FIELD
 from dynafs.errors import RequestInvalid
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
 from dynafs.http.s3.documents import Content, Element
 from dynafs.http.s3.errors import S3Error
 

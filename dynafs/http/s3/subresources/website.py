@@ -10,8 +10,8 @@ from dynafs.api.choices import choices_hint
 from dynafs.core.files.version import REDIRECT_FIELD
 from dynafs.core.files.website import SETTING, Website, check_location, website_of
 from dynafs.core.wire import features
-from dynafs.http.fast_path.ready import ReadyResponse
-from dynafs.http.fields import Headers
+from dynafs.http.headers.fields import Headers
+from dynafs.http.pipeline.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.documents import Element
 from dynafs.http.s3.errors import S3Error

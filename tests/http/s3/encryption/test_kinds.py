@@ -160,7 +160,7 @@ async def test_early_responses_report_the_encryption(server, s3, file, kind, mon
         return await publish(*arguments, **named)
 
     monkeypatch.setattr(Publisher, "publish", delayed)
-    monkeypatch.setattr("dynafs.http.heartbeat.SPACE_INTERVAL_S", 0.01)
+    monkeypatch.setattr("dynafs.http.pipeline.heartbeat.SPACE_INTERVAL_S", 0.01)
     for method, target, source, asked, result in (
         ("PUT", "copy", "k", kind, kind),
         ("PUT", "copy", "sse-s3", key, kind or SSE_S3),

@@ -17,9 +17,9 @@ from dynafs.core.causality import Stamp
 from dynafs.core.causality.stamp import hybrid_time
 from dynafs.core.files import Version, VersionKind
 from dynafs.errors import NotSupported, RequestInvalid
-from dynafs.http.fields import check_single, check_write_fields
+from dynafs.http.headers.fields import check_single, check_write_fields
+from dynafs.http.headers.upload_headers import metadata_of
 from dynafs.http.responses import version_headers
-from dynafs.http.upload_headers import metadata_of
 from tests.support.local_cluster import shares_cluster
 from tests.support.raw_http import Field, ask
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from dynafs.http.request import Request
+from dynafs.http.pipeline.request import Request
 
 pytestmark = pytest.mark.everyday
 

@@ -10,7 +10,7 @@ from dynafs.core.files.content_encoding import without_framing
 from dynafs.core.files.content_type import guess_content_type
 from dynafs.core.files.version import HEADER_FIELDS
 from dynafs.errors import NotSupported, RequestInvalid
-from dynafs.http.fields import TOKEN, Headers, items_of, joined
+from dynafs.http.headers.fields import TOKEN, Headers, items_of, joined
 from dynafs.objects.contents.digests import ExpectedDigest
 
 #: Of the names and values of metadata and header fields, all together.

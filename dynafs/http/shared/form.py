@@ -7,7 +7,7 @@ bounded: how many fields there are, the headers of a part, and what stands befor
 
 Alternatives: aiohttp's own reader takes line after line out of its buffer without a turn, one per line of a preamble.
 
-Tested: tests/http/test_forms.py.
+Tested: tests/http/shared/test_forms.py.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ from multidict import CIMultiDict
 from multipart import MultipartError, MultipartSegment, PushMultipartParser
 
 from dynafs.errors import RequestInvalid
-from dynafs.http.disposition import field_of, filename_of
+from dynafs.http.headers.disposition import field_of, filename_of
 
 SLICE_SIZE_BYTES = 64 << 10
 #: Before the first part, between two parts (headers too), and behind the last.

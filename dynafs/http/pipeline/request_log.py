@@ -11,12 +11,12 @@ from dynafs.api.operating.trace import TracedRequest
 from dynafs.errors import DynafsError, Unauthorized
 from dynafs.http.access.audit import READ_METHODS, AuditLog
 from dynafs.http.access.proxies import Peer, client_address
-from dynafs.http.dialect import Dialect
-from dynafs.http.failures import count_failed_request
+from dynafs.http.pipeline.dialect import Dialect
+from dynafs.http.pipeline.failures import count_failed_request
+from dynafs.http.pipeline.request import OBJECTS
 from dynafs.http.recording.record import RequestRecord, Subject, is_refusal
 from dynafs.http.recording.redaction import LOGGED_SIZE_MAX, redacted
 from dynafs.http.recording.traces import traced
-from dynafs.http.request import OBJECTS
 from dynafs.local.observe import metrics
 from dynafs.local.observe.assertions import note_bug
 from dynafs.local.observe.events import get_logger

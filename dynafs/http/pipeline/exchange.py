@@ -33,14 +33,14 @@ from dynafs.errors.tracebacks import drop_tracebacks
 from dynafs.http.access.audit import AuditLog
 from dynafs.http.access.callers import UNKNOWN, Caller, client_of
 from dynafs.http.access.rate_limits import RateLimits
-from dynafs.http.bucket_errors import with_bucket
-from dynafs.http.failures import note_failure
-from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.fast_path.request import FastRequest
-from dynafs.http.heartbeat import Heartbeat
+from dynafs.http.pipeline.bucket_errors import with_bucket
+from dynafs.http.pipeline.failures import note_failure
+from dynafs.http.pipeline.heartbeat import Heartbeat
+from dynafs.http.pipeline.ready import ReadyResponse
+from dynafs.http.pipeline.request import ClientRequest, GeneralPathNeeded, Request
+from dynafs.http.pipeline.request_log import RequestLog
 from dynafs.http.recording.record import CLIENT_LEFT, RequestRecord, Subject
-from dynafs.http.request import ClientRequest, GeneralPathNeeded, Request
-from dynafs.http.request_log import RequestLog
 from dynafs.http.responses import EVENT_STREAM
 from dynafs.local.threads.bulk import note_sharing
 from dynafs.local.threads.sockets import is_moving

@@ -13,7 +13,7 @@ from dynafs.config import Settings, is_loopback, joined, split_address
 from dynafs.config.client_addresses import S3_REGION, advertised_host, http_url, s3_url
 from dynafs.config.defaults import LOOPBACK
 from dynafs.http.access.origins import authority_of
-from dynafs.http.forwarded import forwarded_part, uses_tls
+from dynafs.http.headers.forwarded import forwarded_part, uses_tls
 
 
 def endpoints_for(settings: Settings, request: web.BaseRequest) -> Endpoints:

@@ -2,7 +2,7 @@
 
 from dynafs.errors import RateLimited
 from dynafs.http.access.audit import PATH_SIZE_MAX
-from dynafs.http.request import Request
+from dynafs.http.pipeline.request import Request
 
 
 def note_failed(request: Request, path: str, code: str) -> None:

@@ -18,9 +18,9 @@ from dynafs.http.connections.feeder import Feeder
 from dynafs.http.connections.outflow import Outflow
 from dynafs.http.connections.outlet import Data
 from dynafs.http.fast_path.loaded_body import LoadedBody
-from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.fast_path.request import FastRequest
-from dynafs.http.request import GeneralPathNeeded, Request
+from dynafs.http.pipeline.ready import ReadyResponse
+from dynafs.http.pipeline.request import GeneralPathNeeded, Request
 from dynafs.http.responses import not_modified_fields, part_headers
 from dynafs.objects.gateway import FileGateway
 

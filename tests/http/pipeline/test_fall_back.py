@@ -9,8 +9,8 @@ from contextlib import AsyncExitStack
 import pytest
 
 from dynafs.cluster.coordinator.late_writes import PROMPT_S
-from dynafs.http.exchange import Exchange
 from dynafs.http.fast_path.request import BODY_WAIT_S
+from dynafs.http.pipeline.exchange import Exchange
 from tests.support.native.fast_path import KIB, MIB, next_response
 from tests.support.s3.both_paths import Node, request
 from tests.support.s3.raw_requests import head_of

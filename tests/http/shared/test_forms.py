@@ -9,8 +9,8 @@ from aiohttp import ClientSession
 from blake3 import blake3
 
 from dynafs.errors import RequestInvalid
-from dynafs.http.disposition import boundary_of, filename_of
-from dynafs.http.form import FIELDS_MAX, OUTSIDE_SIZE_BYTES_MAX, SLICE_SIZE_BYTES, Form
+from dynafs.http.headers.disposition import boundary_of, filename_of
+from dynafs.http.shared.form import FIELDS_MAX, OUTSIDE_SIZE_BYTES_MAX, SLICE_SIZE_BYTES, Form
 from tests.support.local_cluster import shares_cluster
 
 pytestmark = pytest.mark.everyday

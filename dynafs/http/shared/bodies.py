@@ -17,8 +17,8 @@ from dynafs.config.user_files import without_bom
 from dynafs.errors import BodyIncomplete, RequestInvalid
 from dynafs.http.connections.intake import ChunkedIntake, Intake, SizedIntake
 from dynafs.http.connections.pace import Pace
-from dynafs.http.fields import check_plain_body
-from dynafs.http.request import ClientRequest
+from dynafs.http.headers.fields import check_plain_body
+from dynafs.http.pipeline.request import ClientRequest
 
 #: Above it a float skips whole numbers.
 EXACT_NUMBER_MAX = 1 << 53

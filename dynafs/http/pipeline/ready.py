@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from aiohttp import ClientConnectionResetError, web
 
-from dynafs.http.request import ClientRequest
+from dynafs.http.pipeline.request import ClientRequest
 from dynafs.http.responses import http_date
 
 if TYPE_CHECKING:

@@ -14,8 +14,8 @@ from dynafs.errors import DynafsError
 from dynafs.http.access.callers import Caller
 from dynafs.http.access.permit import Permit
 from dynafs.http.connections.progress import Progress
-from dynafs.http.dialect import Dialect
-from dynafs.http.fields import Headers, items_of
+from dynafs.http.headers.fields import Headers, items_of
+from dynafs.http.pipeline.dialect import Dialect
 from dynafs.http.recording.record import Delivery, Subject
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ import msgspec
 
 from dynafs.api.headers import IDEMPOTENCY_KEY
 from dynafs.errors import RequestInvalid
-from dynafs.http.request import Request
+from dynafs.http.pipeline.request import Request
 from dynafs.objects.contents.outcomes import RequestKey
 
 KEY_LENGTH_MAX = 255

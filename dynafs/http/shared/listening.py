@@ -14,8 +14,8 @@ from dynafs.core.files.version import ACL_FIELD, UNSTAMPED, Version, VersionKind
 from dynafs.errors import RequestInvalid
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.permit import RECHECK_S
-from dynafs.http.request import Request
-from dynafs.http.streams import News, StreamFormat, stream
+from dynafs.http.pipeline.request import Request
+from dynafs.http.shared.streams import News, StreamFormat, stream
 from dynafs.objects.events.event import Actor, Event
 from dynafs.objects.listening.listeners import Listener
 

@@ -5,9 +5,9 @@ from http import HTTPStatus
 
 from dynafs.errors import DynafsError
 from dynafs.errors.blame import Blame, blame_of
-from dynafs.http.overload import count_overload
+from dynafs.http.pipeline.overload import count_overload
+from dynafs.http.pipeline.request import OBJECTS, Request
 from dynafs.http.recording.record import is_refusal
-from dynafs.http.request import OBJECTS, Request
 from dynafs.local.observe import metrics
 from dynafs.local.observe.failures import BRIEF, REPEATED, UNPROVEN, Rule, count_failure, public_text
 

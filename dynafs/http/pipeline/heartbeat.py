@@ -10,8 +10,8 @@ from contextlib import suppress
 from aiohttp import HttpVersion11, web
 
 from dynafs.cluster.admission.delay import on_delay
-from dynafs.http.fast_path.ready import ReadyResponse
-from dynafs.http.request import EarlyResponse, Request
+from dynafs.http.pipeline.ready import ReadyResponse
+from dynafs.http.pipeline.request import EarlyResponse, Request
 
 #: Between spaces in a body.
 SPACE_INTERVAL_S = 2.0

@@ -11,7 +11,7 @@ from aiohttp import web
 
 from dynafs.errors import DynafsError
 from dynafs.http.errors import error_body, status_of
-from dynafs.http.request import ClientRequest
+from dynafs.http.pipeline.request import ClientRequest
 from dynafs.http.responses import EVENT_STREAM
 from dynafs.local.threads.sockets import reset
 from dynafs.objects.listening.subscription import Subscription

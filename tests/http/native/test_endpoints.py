@@ -11,7 +11,7 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 
 from dynafs.config.loading import parse_settings
-from dynafs.http.endpoints import endpoints_seen_from
+from dynafs.http.native.endpoints import endpoints_seen_from
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.everyday
