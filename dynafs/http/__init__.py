@@ -10,7 +10,7 @@ Bodies stream both ways; a download that cannot be finished cuts the connection,
 whole one. Small requests, which are most requests of many clients, have a faster parser: see `fast_path`.
 
 S3 clients have a listener of their own, with the same limits, log and access keys: see `s3`.
-The requests of all listeners and of both parsers pass one pipeline: see `request` and `exchange`.
+The requests of all listeners and of both parsers pass one pipeline: see `pipeline`.
 Metrics, logs and traces all get the same record of a request: see `recording`.
 
 A connection costs little until it has a request, and the number of connections, their headers and their descriptors are

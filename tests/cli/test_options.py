@@ -53,7 +53,7 @@ def test_shells_complete_commands_and_actions() -> None:
 
 def test_most_commands_load_no_node() -> None:
     """Its code takes longer to load than most requests take."""
-    script = "import sys, dynafs.cli.main; print([name for name in ('dynafs.launch.node', 'dynafs.http') if name in sys.modules])"
+    script = "import sys, dynafs.cli.main; print([*{'dynafs.launch', 'dynafs.http'} & sys.modules.keys()])"
     found = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
     assert found.stdout.strip() == "[]"
 

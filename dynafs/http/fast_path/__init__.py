@@ -2,6 +2,6 @@
 
 They are most requests of many clients, and aiohttp's parser and objects cost more than the work itself. So a connection
 recognises them by their bytes (`reads`, `writes`), and answers in one write. This package only parses and moves bytes.
-Its requests pass the same pipeline (`http.exchange`) as all others, and continue on the general path if they turn out
+Its requests pass the same pipeline (`http.pipeline`) as all others, and continue on the general path if they turn out
 to need aiohttp (`request`).
 """

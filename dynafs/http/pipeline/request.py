@@ -110,7 +110,7 @@ class Request:
     #: Only a success of the same method and kind shows that what has failed works again: OBJECTS, the path template
     #: of a native route, or the name of an S3 operation. Empty until the request is routed.
     kind = ""
-    #: whether a part of it has failed, whatever its status, and whether that has been counted (`http.failures`)
+    #: whether a part of it has failed, whatever its status, and whether that has been counted (`failures`)
     has_failed = False
     is_counted = False
     #: for its `RequestRecord`

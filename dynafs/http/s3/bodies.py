@@ -172,7 +172,7 @@ class S3Body:
         _keep(self._metadata, self._algorithm, self._checksum.digest(), given)
 
     async def pieces(self) -> AsyncIterator[bytes]:
-        """Yield the contents. Raises S3Error for a wrong checksum, and what `http.bodies.body_of` raises."""
+        """Yield the contents. Raises S3Error for a wrong checksum, and what `body_of` raises."""
         source = body_of(self._request.general, self._pace, self.size_bytes)
         trailers: dict[str, str] = {}
         if self._is_framed:

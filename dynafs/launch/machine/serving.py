@@ -55,7 +55,7 @@ def run_machine(launch: Launch, paths: Sequence[Path], nodes_per_disk: int, call
     Supervisor(directories, partial(_welcome, directories, greet)).run()
 
 
-def _welcome(directories: Directories, greet: Greet, is_member: bool) -> None:
+def _welcome(directories: Directories, greet: Greet, is_member: bool) -> None:  # noqa: FBT001  a callback
     endpoint = endpoint_of(directories.settings)
     data = Path(directories.settings.node.data_dir)
     rows = {}

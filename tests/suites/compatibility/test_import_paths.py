@@ -1,4 +1,4 @@
-"""The modules of the last release before the groups can be imported by the names that they had."""
+"""The modules of the releases before each regrouping can be imported by the names that they had."""
 
 import subprocess
 import sys
@@ -37,8 +37,9 @@ def run(program, *arguments):
     assert done.returncode == 0, done.stderr
 
 
-def test_every_former_name_gives_the_present_module(tmp_path):
-    old = release("c141c994", tmp_path)
+@pytest.mark.parametrize("commit", ["c141c994", "df8fcf46"])
+def test_every_former_name_gives_the_present_module(commit, tmp_path):
+    old = release(commit, tmp_path)
     names = [".".join(path.relative_to(old).with_suffix("").parts) for path in sorted(old.glob("dynafs/**/*.py"))]
     run(ALL_MODULES, *(name.removesuffix(".__init__") for name in names if not name.startswith("dynafs.sim.")))
 
