@@ -1,5 +1,6 @@
 """Which versions exist when drives disagree, and that every version and file is accounted for."""
 
+import os
 import shutil
 from collections import Counter
 from uuid import UUID, uuid4
@@ -134,6 +135,7 @@ def test_tie_takes_the_stricter_lock_and_says_so(four, places):
         (4, 1, 2, 1, "refused"),
         (5, 2, 2, 0, "stale"),
         (5, 2, 2, 1, "refused"),
+        (5, 1, 3, 0, "stale"),
         (6, 2, 3, 0, "stale"),
         (6, 2, 3, 1, "refused"),
     ],
@@ -295,6 +297,76 @@ def test_object_that_most_drives_still_have_as_xl_json_is_refused_with_its_parts
         (drive / KEY / "xl.json").touch()
     (found,) = Volume(four.drives).contents("docs")
     assert ("xl.json" in found.obstacle, len(found.unread), len(found.files)) == (True, 3, 10)
+
+
+@pytest.mark.parametrize(("purged", "expected"), [([0, 1], ([], {"null": DELETED})), ([0], ([b"body"], {}))])
+def test_most_of_three_drives_decide_a_delete(tmp_path, purged, expected):
+    volume = XlVolume(tmp_path, 3, 1)
+    volume.put(KEY, b"body")
+    volume.put(KEY, b"body", system=PURGED, on=purged)
+    assert outcome(volume.drives) == expected
+
+
+@pytest.mark.parametrize("split", [[0, 1], [2, 3]])
+def test_even_split_is_noted_whichever_drives_come_first(four, split):
+    four.put(KEY, b"first", id=B)
+    four.put(KEY, b"second", id=A)
+    four.put(KEY, b"first", id=B, on=split)
+    assert ["check the order" in one for one in notes(four.drives)] == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("call", "name", "words"), [("scandir", "docs", "docs: Denied"), ("read_bytes", "xl.meta", "xl.meta: Denied")]
+)
+def test_what_cannot_be_opened_is_refused_with_the_reason(four, monkeypatch, call, name, words):
+    four.put(KEY, b"body")
+    volume = Volume(four.drives)
+    owner = os if call == "scandir" else type(four.drives[0])
+    real = getattr(owner, call)
+
+    def denying(path):
+        if str(path).endswith(name):
+            raise PermissionError(13, "Denied", str(path))
+        return real(path)
+
+    monkeypatch.setattr(owner, call, denying)
+    assert words in next(volume.entries("docs")).obstacle
+
+
+def test_object_in_a_later_format_is_refused_and_keeps_only_its_own_folders(four):
+    four.put(KEY, b"body")
+    for drive in four.drives:
+        (drive / KEY / "xl.meta").write_bytes(b"XL2 \1\0\1\0\xc4\x12\x81\xa8Versions\x91\x81\xa4Type\x09")
+    (four.drives[0] / KEY / "backup").mkdir()
+    (four.drives[0] / KEY / "backup/part.1").touch()
+    found, stray = Volume(four.drives).contents("docs")
+    assert ("unknown type" in found.obstacle, len(found.files), stray) == (True, 8, Stray(f"{KEY}/backup/part.1"))
+
+
+def test_key_of_a_folder_checksum_and_plain_size_are_read(four):
+    system = COMPRESSED | {"x-minio-internal-crc": b"\x08abcd", "X-Minio-Internal-actual-size": b"5"}
+    four.put("docs/folder__XLDIR__", s2(b"plain"), system=system, PartASizes=[-1])
+    (version,) = entry(four.drives).versions
+    assert (entry(four.drives).path, version.checksum.digest, read_whole(version)) == (
+        "docs/folder/",
+        b"abcd",
+        b"plain",
+    )
+
+
+@pytest.mark.parametrize("names", ["de", "ed"])
+def test_bucket_of_one_pool_counts_although_another_has_it_on_a_stale_drive(tmp_path, names):
+    first, second = (XlVolume(tmp_path, name=name) for name in names)
+    first.put(KEY, b"body")
+    second.put("docs/stale", b"stale", on=[0])
+    assert Volume(first.drives + second.drives).buckets() == ["docs"]
+
+
+def test_drive_with_a_damaged_format_is_a_gap_unless_a_set_lacks_one(four, tmp_path):
+    other = XlVolume(tmp_path, 1, 0, "e").drives[0]
+    (other / ".minio.sys/format.json").write_text("{")
+    assert "no erasure set lacks a drive" in next(Volume([*four.drives, other]).gaps())
+    assert [*Volume([*four.drives[1:], other]).gaps(), *Volume([*four.drives, tmp_path]).gaps()] == []
 
 
 def test_version_of_another_set_size_is_refused(four):
