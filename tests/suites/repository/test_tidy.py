@@ -24,6 +24,8 @@ CLOCK_ROOMS = (
     "local/threads/",
     "system.py",
     "cli/",
+    "launch/",
+    "from_minio/",
     "http/",
     "local/storage/",
     "local/observe/",
