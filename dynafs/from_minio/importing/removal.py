@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from dynafs.config.path_checks import is_dir
 from dynafs.from_minio.importing.ledger import Ledger
 from dynafs.from_minio.importing.report import ImportRefused, printable
 from dynafs.from_minio.importing.state import ImportState, traces_in, write_state
@@ -121,7 +122,7 @@ class Removal:
     def _files_on(self, drive: Path) -> Iterator[PlainFile]:
         for folder in sorted(bucket_folders(drive)) if os.path.lexists(drive) else ():
             for file in files_below(drive, folder):
-                if file.path != f"{folder}/{LOST_AND_FOUND}" or not file.full_path.is_dir():
+                if file.path != f"{folder}/{LOST_AND_FOUND}" or not is_dir(file.full_path):
                     yield file
 
     def _is_released(self, file: PlainFile) -> bool:

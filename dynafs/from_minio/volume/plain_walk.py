@@ -36,10 +36,11 @@ class PlainFile(NamedTuple):
         """Return the id and the time of each version that it holds, or None if it cannot be read."""
         try:
             if is_fs:
-                # A link to another link may outlast that by a moment.
-                return [(NULL_ID, self.full_path.stat().st_mtime_ns)] if self.full_path.exists() else []
+                return [(NULL_ID, self.full_path.stat().st_mtime_ns)]
             found = _versions_in(self.full_path.read_bytes()) if self.path.endswith("/xl.meta") else []
             return [(str(UUID(bytes=raw)) if any(raw) else NULL_ID, time_ns) for raw, time_ns in found]
+        except FileNotFoundError:  # a link to another link may outlast that by a moment
+            return []
         except (OSError, Unreadable, ValueError, LookupError, RecursionError):
             return None
 

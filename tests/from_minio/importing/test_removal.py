@@ -441,6 +441,8 @@ class TestPlainWalk:
         volume.put("docs/a", b"first")
         volume.put("docs/deep/b", b"second")
         (volume.drive / "docs/deep/link").symlink_to(volume.drive / "docs/a")
+        (volume.drive / "docs/deep/later").mkdir()
+        (volume.drive / "docs/deep/later/chain").symlink_to(volume.drive / "docs/deep/link")
         (volume.drive / "docs/outside").symlink_to(outside := add_file(tmp_path / "outside"))
         (volume.drive / "docs/empty").mkdir()
         await store.take_over([volume.drive])

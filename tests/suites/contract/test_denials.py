@@ -124,7 +124,7 @@ WITHOUT_FILES = {
 FOR_OPERATORS = {
     "GET /v1/nodes/{node}/census", "GET /v1/lost", "POST /v1/lost/accept",
     "GET /v1/providers", "DELETE /v1/providers/{provider}", "POST /v1/providers/{provider}/revoke", "GET /v1/status",
-    "PUT /v1/buckets/{bucket}/quorum",
+    "PUT /v1/buckets/{bucket}/quorum", "POST /v1/imports/compare/{bucket}/{path}",
     "PUT /v1/buckets/{bucket}/quota", "GET /v1/ring/locate/{bucket}/{path}", "GET /v1/ring", "GET /v1/ring/status",
     "GET /v1/ring/history", "GET /v1/ring/plan", "GET /v1/ring/transfers", "POST /v1/ring/stage", "POST /v1/ring/clear",
     "POST /v1/ring/commit", "POST /v1/ring/cancel", "POST /v1/ring/expel", "POST /v1/ring/trust",
