@@ -5,7 +5,9 @@ from itertools import product
 
 import pytest
 
-from dynafs.core.wire.messages.chunks import ReadChunk, StoreChunk, StoreHint
+from dynafs.cluster.coordinator.copies import repair_pieces
+from dynafs.core.ring.fragments import Place
+from dynafs.core.wire.messages.chunks import ChunkReply, ReadChunk, StoreChunk, StoreHint
 from dynafs.core.wire.messages.message import Stored
 from dynafs.core.wire.messages.references import ConfirmReferences
 from dynafs.errors import ChunkUnavailable, WriteQuorumLost
@@ -125,6 +127,32 @@ async def test_one_good_replica_serves_a_read_and_owners_found_without_one_get_i
         found, took_s = await timed(chunk.read())
         await settle()
     assert (found, took_s < 1, nodes.asked(StoreChunk)) == (chunk.body, True, ["n1"])
+
+
+@on_nodes()
+async def test_range_is_cut_from_a_whole_chunk_in_the_reply_only_if_that_has_its_hash(nodes):
+    def whole(body):
+        async def fate(_call):
+            return Answer(ChunkReply(), body)
+
+        return fate
+
+    chunk = Chunk(nodes)
+    damaged = whole(chunk.body[:-1] + bytes([chunk.body[-1] ^ 1]))
+    with nodes.script(ReadChunk, n2=damaged, n3=damaged):
+        error = await outcome_of(chunk.read_range(100, 200))
+    assert error.failures == {"n1": "chunk_missing", "n2": "chunk_mismatch", "n3": "chunk_mismatch"}
+    with nodes.script(ReadChunk, n2=damaged, n3=whole(chunk.body)):
+        assert await chunk.read_range(100, 200) == chunk.body[100:200]
+
+
+@on_nodes()
+async def test_repair_counts_only_the_pieces_that_were_stored(nodes):
+    chunk = Chunk(nodes)
+    places = [Place(node, chunk.id) for node in OWNERS]
+    with nodes.script(StoreChunk, n3=broken):
+        count = await repair_pieces(nodes["n1"].cluster, StoreChunk(chunk.id, UPLOAD, KEY), chunk.body, places)
+    assert (count, chunk.copies()) == (2, ["n1", "n2"])
 
 
 @on_nodes()

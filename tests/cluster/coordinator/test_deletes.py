@@ -7,9 +7,11 @@ import msgspec
 import pytest
 
 from dynafs.cluster.coordinator.forwarding import Receipt
+from dynafs.core.causality import Stamp
 from dynafs.core.files import Record, Version, VersionKind
 from dynafs.core.files.history.fields import History
 from dynafs.core.wire.messages.records import ConfirmRecords, ReadRecord, ReplaceRecord, StoreRecord, StoreWrites
+from dynafs.core.wire.records import decode_record
 from dynafs.errors import (
     ClockSkewed,
     NewerStored,
@@ -32,6 +34,7 @@ from tests.support.scripted_nodes import (
     acting_for,
     broken,
     client,
+    delayed,
     draft,
     each,
     followed,
@@ -92,6 +95,25 @@ async def test_quick_delete_succeeds_if_a_quorum_had_the_object_and_nothing_abov
         assert (type(outcome), stored) == (Receipt if is_deleted else type(None), [is_deleted] * 3), (version, holders)
         if not holders:
             assert (nodes.asked(ReplaceRecord), nodes.asked(StoreRecord)) == (["n2", "n3"], ["n1"])
+
+
+@on_nodes()
+async def test_version_with_the_very_time_of_the_tombstone_does_not_justify_it(nodes):
+    await nodes.have_clocks_accepted()
+    (key,) = await stored_keys(nodes, 1)
+
+    async def after_a_rival(call):
+        stamp = Stamp(decode_record(call.body).time_max, "rival")
+        await nodes.plant_record(key, Record.of(nodes.record(key, "n1").context, [draft("rival", stamp)]), call.node)
+        return await refused(NewerStored())(call)
+
+    others = OWNERS[1:]
+    with (
+        nodes.script(ReplaceRecord, **each(others, after_a_rival)),
+        nodes.script(ReadRecord, **each(others, delayed(0.02))),
+    ):
+        assert await delete_quickly(nodes, key) is None
+    assert await nodes.read(key) == "rival"
 
 
 @on_nodes()
@@ -194,6 +216,16 @@ async def test_late_batch_keeps_what_was_written_after_its_first_read(nodes):
     overwritten = followed(once(lambda: nodes.plant(keys[0], draft("other"), age_s=0)))
     with acting_for(client(Line("gone"), 5.0)), nodes.script(ConfirmRecords, n2=overwritten, n3=overwritten):
         assert await delete_batch(nodes, keys) == [None, Receipt]
+    assert [await nodes.read(key) for key in keys] == ["other", DELETED]
+
+
+@on_nodes()
+async def test_late_batch_keeps_what_was_written_since_it_was_sent_and_needs_one_more_read(nodes):
+    keys = await stored_keys(nodes, 2)
+    await nodes.plant(keys[0], draft("other"), age_s=1)
+    with acting_for(client(Line("gone"), 5.0)):
+        assert await delete_batch(nodes, keys) == [None, Receipt]
+    assert (nodes.asked(ConfirmRecords), set(nodes.asked(ReadRecord))) == (["n2", "n2", "n3", "n3"], {"n1"})
     assert [await nodes.read(key) for key in keys] == ["other", DELETED]
 
 

@@ -1,6 +1,7 @@
 """Erasure-coded chunks: a write counts with all six fragments, and a read does with any four good ones."""
 
 import asyncio
+from functools import partial
 from itertools import combinations
 
 import pytest
@@ -12,6 +13,7 @@ from dynafs.core.quorum import Verdict
 from dynafs.core.ring.fragments import DATA_SLOTS, SLOTS, Place
 from dynafs.core.wire.fragments import FragmentOrigin, pack_fragment
 from dynafs.core.wire.messages.chunks import ReadChunk, StoreChunk
+from dynafs.core.wire.messages.trees import ReadLeaves
 from dynafs.errors import ChunkUnavailable, RingOutdated
 from dynafs.local.ports import Answer
 from tests.support.scripted_chunks import KEY, SIZE_BYTES, UPLOAD, Chunk, turn_code_on
@@ -169,6 +171,55 @@ def test_range_of_a_chunk_that_was_decoded_earlier_is_rebuilt_from_parts_and_ver
             assert await is_decoded_whole(20, 30)
 
     run_on_nodes(check, zones="abc", partitions=8)
+
+
+@pytest.mark.parametrize("size_bytes", [1021, 1024])
+def test_rebuilt_range_is_exact_in_every_block_up_to_the_padding(monkeypatch, size_bytes):
+    monkeypatch.setattr("dynafs.cluster.coordinator.stripes.decoded.KEPT_BYTES_MAX", 0)
+    for module in ("decoded", "read"):
+        monkeypatch.setattr(f"dynafs.cluster.coordinator.stripes.{module}.BLOCK_SIZE_BYTES", 100)
+
+    async def check(nodes):
+        await turn_code_on(nodes)
+        chunk = Chunk(nodes, size_bytes)
+        await chunk.plant_fragments([0, 1, 2, 4, 5])
+        lacking = [Place(chunk.holder(3), chunk.fragment_ids[3])]
+        read = partial(nodes["n1"].chunks.stripes.decode_range, FragmentOrigin(chunk.id, size_bytes))
+        await read(0, 1, lacking)
+        nodes.forget_calls()
+        for start, stop in ((770, 780), (880, 890), (860, 1000), (1000, size_bytes)):
+            assert await read(start, stop, lacking) == chunk.body[start:stop]
+        assert all(call.request.stop for call in nodes.calls(ReadChunk)), "the chunk was decoded again"
+
+    run_on_nodes(check, zones="abc", partitions=8)
+
+
+@coding
+async def test_decoding_names_the_missing_fragments_and_blames_the_holders_of_a_stripe_that_is_wrong(nodes):
+    await turn_code_on(nodes)
+    stripes = nodes["n1"].chunks.stripes
+    chunk = Chunk(nodes)
+    own = next(slot for slot in ALL_SLOTS if chunk.holder(slot) == "n1")
+    await chunk.plant_fragments(set(ALL_SLOTS) - {own})
+    lacking = []
+    assert (await stripes.decode(chunk.id, lacking)).body == chunk.body
+    assert lacking == [Place("n1", chunk.fragment_ids[own])]
+
+    chunk = Chunk(nodes)
+    for slot in ALL_SLOTS:
+        await chunk.plant_fragments([slot], pack_fragment(FragmentOrigin(chunk.id, SIZE_BYTES), slot, bytes(256)))
+    error = await outcome_of(stripes.decode(chunk.id, []))
+    assert error.failures == dict.fromkeys(OWNERS, "chunk_mismatch")
+
+
+@coding
+async def test_fragment_is_made_from_the_copy_of_any_owner_that_answers(nodes):
+    await turn_code_on(nodes)
+    chunk = Chunk(nodes)
+    *failing, last = nodes.world.owners(chunk.id)
+    await chunk.plant(last)
+    with nodes.script(ReadLeaves, **each(failing, broken)):
+        assert await nodes["n1"].chunks.read_without_repair(chunk.fragment_ids[5]) == chunk.fragments[5]
 
 
 @coding
