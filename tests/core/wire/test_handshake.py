@@ -10,7 +10,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dynafs.core.wire import noise
-from dynafs.core.wire.handshake import WIRE_VERSION, CallerHandshake, Hello, ListenerHandshake, is_sealed, shared_key
+from dynafs.core.wire.handshake import (
+    WIRE_VERSION,
+    CallerHandshake,
+    Hello,
+    ListenerHandshake,
+    check_agreed,
+    is_sealed,
+    shared_key,
+)
 from dynafs.core.wire.handshake_messages import (
     Exchange,
     HandshakeMessage,
@@ -20,6 +28,8 @@ from dynafs.core.wire.handshake_messages import (
     decode_handshake,
     encode_handshake,
 )
+from dynafs.core.wire.identity import Identity
+from dynafs.core.wire.messages.fragments import ListFragments
 from dynafs.errors import RemoteProtocolError
 
 pytestmark = pytest.mark.everyday
@@ -241,3 +251,49 @@ def test_refusal_by_the_first_release_points_to_the_upgrade_notes() -> None:
         msgspec.msgpack.decode(encode_handshake(calling.first("")), type=known)
     with pytest.raises(RemoteProtocolError, match=r"stop all nodes .* upgrade notes"):
         calling.on_message(Refusal(f"a handshake message cannot be decoded: {caught.value}"))
+
+
+A, B = Identity(b"a" * 32), Identity(b"b" * 32)
+
+
+def with_keys(calling_as: Identity | None = A, answering_as: Identity | None = B):
+    """Return both sides, which present the keys of A and B, and sign as these."""
+    return (
+        CallerHandshake(b"s", random_key(), hello("a", key=A.key), "b", calling_as),
+        ListenerHandshake([b"s"], random_key(), hello("b", key=B.key), answering_as),
+    )
+
+
+@pytest.mark.parametrize("signers", [(B, B), (None, B), (A, A), (A, None)])
+def test_each_side_must_have_the_key_that_it_presents(signers) -> None:
+    honest = with_keys()
+    shake(*honest)
+    assert [side.is_done for side in honest] == [True, True]
+    calling, answering = with_keys(*signers)
+    with pytest.raises(RemoteProtocolError, match="does not have the key"):
+        shake(calling, answering)
+    assert not calling.is_done
+    assert answering.is_done == (signers[0] is A)
+
+
+@pytest.mark.parametrize(("signer", "ring_version", "counts"), [(B, 7, True), (A, 7, False), (B, 0, False)])
+def test_refusal_of_a_key_counts_only_with_the_signature_of_the_listener(signer, ring_version, counts) -> None:
+    calling, answering = with_keys(answering_as=signer)
+    calling.on_message(*answering.on_message(calling.first("")))
+    with pytest.raises(RemoteProtocolError, match="expelled" if signer is B else "does not have the key"):
+        calling.on_message(answering.key_refusal("expelled", ring_version))
+    assert (calling.is_refused, calling.key_refusal) == (True, Refusal("expelled", 7) if counts else None)
+
+
+@pytest.mark.parametrize("secret", [b"old", b"new"])
+def test_listener_accepts_each_of_its_secrets(secret: bytes) -> None:
+    answering = ListenerHandshake([b"old", b"new"], random_key(), hello("b"))
+    shake(caller(secret), answering)
+    assert (answering.is_done, answering.secret) == (True, secret)
+
+
+def test_request_may_be_as_new_as_the_agreed_version() -> None:
+    request = ListFragments(b"", b"z")
+    check_agreed(request, request.since)
+    with pytest.raises(RemoteProtocolError, match="not agreed on"):
+        check_agreed(request, request.since - 1)

@@ -10,7 +10,7 @@ from crc32c import crc32c
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.core.ring import Member, Ring, place
+from dynafs.core.ring import PARTITION_COUNT_MAX, Member, Ring, place
 from dynafs.core.ring.change import Change
 from dynafs.core.ring.descent import mark_of
 from dynafs.core.ring.node_keys import NodeKeys
@@ -83,6 +83,11 @@ def test_state_with_every_field_has_the_bytes_of_release_1_1() -> None:
     assert encode_ring_state(state) == released
     decoded = decode_ring_state(released)
     assert (decoded, decoded.descent, decoded.unmet) == (state, state.descent, state.unmet)
+
+
+def test_ring_with_the_most_partitions_can_be_decoded() -> None:
+    state = RingState.first(Ring(1, 1, (Member("a", "z"),), (("a",),) * PARTITION_COUNT_MAX))
+    assert decode_ring_state(encode_ring_state(state)) == state
 
 
 def test_state_of_a_large_cluster_is_small() -> None:

@@ -44,3 +44,16 @@ def test_later_version_hides_a_write_only_where_the_last_one_wins(keeps_both: bo
     assert write.is_in(Record.of({}, [later])) is is_in
     assert write.is_in(Record.of({"n1": 5}, [later]))
     assert not write.is_in(Record.of({"n1": 4}, []))
+
+
+def test_token_needs_both_its_format_and_whole_writes() -> None:
+    texts = (
+        base64.urlsafe_b64encode(data).decode() for data in (b"\1" + bytes(20), b"\2" + bytes(20), b"\1" + bytes(19))
+    )
+    assert [SessionToken.read(text) is not None for text in texts] == [True, False, False]
+
+
+def test_token_names_the_write_of_each_file() -> None:
+    first, second = (OwnWrite.of(key, Stamp(5, "n1")) for key in (b"f", b"g"))
+    token = SessionToken().merge(first, second)
+    assert [token.write_of(key) for key in (b"f", b"g", b"h")] == [first, second, None]
