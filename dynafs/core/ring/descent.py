@@ -30,7 +30,7 @@ from dynafs.core.ring.wire_versions import REQUIRABLE
 #: Ancestors that a state lists; the oldest are dropped first. Each takes about 30 bytes.
 ANCESTORS_MAX = 256
 #: The flags of a state that no decision clears. Each switches a guard on, or keeps out nodes that lack one.
-#: Marks are stored and compared between releases, so a new flag may enter a mark only when it is set.
+#: Each enters every mark, and marks are stored and compared between releases, so this list cannot grow.
 LASTING_FLAGS = ("has_raised_n", "has_history", "has_policies", "has_used_code")
 #: Every mark says whether the wire versions up to this one are required. A later one enters only once it is.
 _WIRE_IN_EVERY_MARK = 8
