@@ -67,7 +67,8 @@ def test_no_subclass_uses_a_private_name_of_aiohttp():
 def test_no_other_module_reaches_into_aiohttp():
     """Lint finds the private names of other objects, unless it is silenced or cannot see them."""
     evasion = re.compile(r'SLF001|[gs]etattr\([^,]+, "_[a-z]|^\s*(from|import) aiohttp.*\b_[a-zA-Z]', re.MULTILINE)
-    paths = [path for folder in ("http", "client", "cli", "filesystem") for path in (PACKAGE / folder).rglob("*.py")]
+    folders = ("http", "client", "cli", "launch", "from_minio", "filesystem")
+    paths = [path for folder in folders for path in (PACKAGE / folder).rglob("*.py")]
     assert [path for path in paths if evasion.search(path.read_text())] == []
 
 

@@ -25,7 +25,7 @@ CLOCK_ROOMS = (
     "system.py",
     "cli/",
     "launch/",
-    "from_minio/",
+    "from_minio/importing/",
     "http/",
     "local/storage/",
     "local/observe/",
