@@ -28,7 +28,7 @@ from dynafs.errors import RemoteProtocolError, RingError
 #: The format of a state that requires no wire version. All formats have the same layout.
 STATE_FORMAT = FORMATS[0].ring_state
 #: {field: wire version}. These versions have a flag each, and all later ones share `later_wire`.
-_WIRE_FLAGS = {f"has_wire_{version}": version for version in (6, 7, 8, 10, 12, 13)}
+_WIRE_FLAGS = {f"has_wire_{version}": version for version in (6, 7, 8, 10, 12)}
 #: The fields up to `has_wire_12` are always written. Later ones are left out while unused, so a state keeps its bytes.
 _FIELDS_MIN = 27
 STATE_SIZE_BYTES_MAX = 4 << 20
@@ -104,7 +104,6 @@ class _PackedState(msgspec.Struct, array_like=True):
     given_up: tuple[str, ...] = ()
     has_wire_10: bool = False
     has_wire_12: bool = False
-    has_wire_13: bool = False
     later_wire: int = 0
 
 

@@ -173,9 +173,9 @@ def test_each_wire_version_has_higher_formats_than_the_one_before():
     assert max(FORMATS) <= WIRE_VERSION
 
 
-def test_wire_version_13_adds_one_flag_to_the_bytes():
+def test_wire_version_13_adds_its_number_to_the_bytes():
     before, after = (msgspec.msgpack.decode(encode_ring_state(moving.requiring(one))[5:]) for one in (12, 13))
-    assert after == [*before, True]
+    assert after == [*before, 13]
 
 
 def test_further_wire_version_needs_only_its_row(monkeypatch):
