@@ -97,6 +97,17 @@ async def test_quick_delete_succeeds_if_a_quorum_had_the_object_and_nothing_abov
             assert (nodes.asked(ReplaceRecord), nodes.asked(StoreRecord)) == (["n2", "n3"], ["n1"])
 
 
+@on_nodes(nodes=4)
+async def test_quick_tombstone_goes_to_the_owners_of_its_key_with_the_ring_version_and_keeps_siblings(nodes):
+    await nodes.have_clocks_accepted()
+    for owners, keeps_both in ((("n1", "n2", "n4"), True), (OWNERS, False)):
+        key = nodes.key(owners)
+        await nodes.plant(key, draft("old", keeps_both=keeps_both))
+        assert (await delete_quickly(nodes, key)).version.keeps_both == keeps_both
+        offers = {call.node: call.request.ring_version for call in nodes.calls(ReplaceRecord)}
+        assert offers == dict.fromkeys(owners[1:], nodes["n1"].cluster.view.version)
+
+
 @on_nodes()
 async def test_version_with_the_very_time_of_the_tombstone_does_not_justify_it(nodes):
     await nodes.have_clocks_accepted()
@@ -204,6 +215,14 @@ async def test_batch_needs_r_owners_to_confirm_and_w_to_store(nodes):
         assert await delete_batch(nodes, keys) == [WriteQuorumLost, Receipt]
     first_attempt = dict(msgspec.msgpack.decode(nodes.calls(StoreWrites)[0].body))
     assert all(call.body == first_attempt[call.request.key] for call in nodes.calls(StoreRecord))
+
+
+@on_nodes()
+async def test_batch_chooses_by_the_stored_version_which_it_reads_under_its_ring(nodes):
+    keys = await stored_keys(nodes, 2)
+    await nodes.plant(keys[0], draft("newer"), age_s=5)
+    assert await delete_batch(nodes, keys, chooses=lambda _, version: version.etag == "old") == [NotFound, Receipt]
+    assert {call.request.ring_version for call in nodes.calls(ReadRecord)} == {nodes["n1"].cluster.view.version}
 
 
 @on_nodes()

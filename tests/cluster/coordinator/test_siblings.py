@@ -106,6 +106,16 @@ async def test_backdated_delete_removes_its_version_but_no_later_write(nodes):
         await deleter.delete(key, stamp, AVAILABLE)
 
 
+@on_nodes(nodes=4)
+async def test_backdated_tombstone_lies_one_tick_above_its_version_at_the_owners_of_its_key(nodes):
+    deleter = BackdatedDeleter(nodes["n1"].cluster, nodes["n1"].clock)
+    for owners in (("n1", "n2", "n3"), ("n1", "n2", "n4")):
+        key = nodes.key(owners)
+        stamp = await nodes.plant(key, draft("moved"))
+        receipt = await deleter.delete(key, stamp, AVAILABLE)
+        assert (receipt.version.stamp.time, nodes.asked(StoreRecord)) == (stamp.time + 1, list(owners))
+
+
 @on_nodes()
 async def test_node_that_needs_a_new_actor_in_a_full_context_leaves_the_write_to_another(nodes):
     key = nodes.key()
