@@ -14,11 +14,13 @@ EXAMPLES, EVERYDAY_EXAMPLES = 100, 25
 UNRECORDED_S = 2.0
 #: --skip-long leaves out the tests that are recorded with this much, about a hundred with a fifth of all time.
 LONG_S = 6.0
-#: It keeps those of compatibility with earlier releases, and of losses in crashes and accidents.
+#: It keeps those of compatibility with earlier releases, and of losses in crashes, accidents and imports.
 NEVER_LONG = (
     "tests/suites/upgrade/",
     "tests/suites/compatibility/",
     "tests/suites/cluster/test_kills.py",
+    "tests/suites/minio_import/test_drawn_histories.py",
+    "tests/suites/minio_import/test_unusual_volumes.py",
     "tests/suites/repository/test_accidents.py",
 )
 

@@ -169,6 +169,20 @@ async def test_skipped_versions_keep_their_objects_and_the_operator_may_delete_t
     assert (await store.passes_check(), "imports it again" in " ".join(store.state.refusal)) == (False, False)
 
 
+async def test_each_addition_after_the_removal_has_its_own_fingerprint(store, volume):
+    await store.take_over(volume.drives)
+    add_file(volume.drives[0] / "docs/notes")
+    await store.remove(KEEP)
+    refusals = set()
+    for key, time_s in (("plain/a", 1), ("plain/a", 2), ("plain/\udcff", 2)):
+        for drive in volume.drives:
+            shutil.rmtree(drive / "plain", ignore_errors=True)
+        volume.put(key, b"later", time_s=time_s)
+        assert not await store.passes_check()
+        refusals.add(" ".join(store.state.refusal))
+    assert len(refusals) == 3
+
+
 async def test_store_whose_clients_have_replaced_everything_is_still_the_imported_one(store, tmp_path):
     volume = XlVolume(tmp_path / "small")
     volume.put("plain/a", b"first")
@@ -187,8 +201,11 @@ async def test_version_whose_tags_or_lock_minio_has_changed_is_kept(store, volum
     await check_kept(store, volume, ["locked/key"], "has changed its tags or its lock")
 
 
-async def test_user_that_minio_adds_between_two_runs_keeps_its_folder(store, volume):
-    await store.take_over(volume.drives)
+@pytest.mark.parametrize("is_of_1_1_0", [False, True])
+async def test_user_that_minio_adds_between_two_runs_keeps_its_folder(store, volume, is_of_1_1_0):
+    volume.put("docs/history", id=C, time_s=TIME_S + 1)
+    volume.put("docs/history", b"first", id=B, time_s=1)
+    await (store.take_over_as_1_1_0 if is_of_1_1_0 else store.take_over)(volume.drives)
     file = add_file(volume.drives[0] / "docs/notes")
     await store.remove(KEEP)
     file.unlink()
@@ -229,7 +246,7 @@ async def test_lost_and_found_of_a_mount_point_need_not_be_readable(store, volum
 async def test_skipped_user_keeps_only_minios_own_folder(store, volume):
     volume.put(USER, b"{")
     await store.take_over(volume.drives, is_skipping=True)
-    await check_kept(store, volume, [], "the import has skipped 1 item")
+    await check_kept(store, volume, [], ".minio.sys: the import has skipped 1 item")
 
 
 async def test_what_minio_has_stored_since_is_kept(store, volume):
