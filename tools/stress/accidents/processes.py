@@ -12,12 +12,12 @@ from functools import cache
 from pathlib import Path
 from types import SimpleNamespace
 
+from dynafs.cli.nodes.interpreter import own_command
+from dynafs.cli.nodes.machine import process as machine_process
 from dynafs.storage import segments
 
 from dynafs.__main__ import run
 from dynafs.cli import command_table
-from dynafs.cli.nodes.interpreter import own_command
-from dynafs.cli.nodes.machine import process as machine_process
 from tests.support.warm_start import warm_up
 from tools.stress.accidents.sandbox import drop_capabilities, fork
 
