@@ -164,4 +164,4 @@ def test_missing_pool_is_named(tmp_path_factory, tmp_path):
     drives = copied_volume(tmp_path_factory, "two pools", tmp_path)[0]
     assert list(Volume(drives).gaps()) == []
     for pool in (drives[:2], drives[2:]):
-        assert "has 2 pools" in next(Volume(pool).gaps())
+        assert "the drives are those of 1 of them" in next(Volume(pool).gaps())
