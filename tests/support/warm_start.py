@@ -1,15 +1,16 @@
 """Work that is the same at every start of a node. The fork server does it once, for all of its children."""
 
 import importlib
+import sys
 from functools import cache
 
 from dynafs.ring import Member
 
-import dynafs.launch.node
 from dynafs.config.sections import ClusterSettings, fields_of
 from dynafs.http.native.route_table import RESOURCES
 from dynafs.http.page import Page
 from dynafs.http.routing.parameters import query_fields
+from dynafs.node import Node
 
 #: Libraries import these at their first use.
 LATE_IMPORTS = ("encodings.idna", "cryptography.hazmat.backends.openssl")
@@ -28,8 +29,9 @@ def warm_up():
 
 
 def _place_first_rings():
-    dynafs.launch.node.place = cache(dynafs.launch.node.place)
+    node = sys.modules[Node.__module__]  # this also runs inside earlier releases, where it has another name
+    node.place = cache(node.place)
     defaults = {field.name: field.default for field in fields_of(ClusterSettings)}
     for count in NODE_COUNTS:
         members = tuple(Member(f"n{number}", f"z{number}", 1.0) for number in range(1, count + 1))
-        dynafs.launch.node.place(members, defaults["partitions"], defaults["n"])
+        node.place(members, defaults["partitions"], defaults["n"])

@@ -9,8 +9,9 @@ from http import HTTPStatus
 from pathlib import Path
 from typing import Any
 
+from dynafs.cli.nodes.managed import TOKEN_FILE
+
 from dynafs.config.endpoint import MANAGED_FOLDER
-from dynafs.launch.managed import TOKEN_FILE
 from tools.stress.accidents import processes
 from tools.stress.accidents.api import Node
 from tools.stress.accidents.layouts import SITE, TOKEN, WRONG_SECRET, Host
