@@ -38,7 +38,7 @@ def test_names_are_listed_without_installing_anything(group, tmp_path) -> None:
     venv = str(tmp_path / "venv")
     bare, asked, refused = (run(group, *words, DYNAFS_VENV=venv) for words in ([], ["--help"], ["grwoth"]))
     assert (bare.returncode, asked.returncode, refused.returncode) == (0, 0, 2)
-    assert "    growth " in bare.stdout
+    assert ("    growth " if group == "stress" else "    scale ") in bare.stdout
     assert asked.stdout == bare.stdout
     assert "'grwoth'" in refused.stderr
     assert bare.stdout in refused.stderr
