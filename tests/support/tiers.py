@@ -19,8 +19,7 @@ NEVER_LONG = (
     "tests/suites/upgrade/",
     "tests/suites/compatibility/",
     "tests/suites/cluster/test_kills.py",
-    "tests/suites/minio_import/test_drawn_histories.py",
-    "tests/suites/minio_import/test_unusual_volumes.py",
+    "tests/suites/minio_import/",
     "tests/suites/repository/test_accidents.py",
 )
 
