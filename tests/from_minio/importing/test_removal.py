@@ -225,6 +225,16 @@ async def test_drives_that_were_not_mounted_are_named_and_removed_later(store, v
     assert (await store.passes_check(), (await store.remove())[0], everything(volume)) == (True, 0, [])
 
 
+async def test_remnant_of_a_released_version_does_not_release_a_later_one(store, volume):
+    await store.take_over(volume.drives)
+    file = add_file(volume.drives[0] / "plain/notes")
+    await store.remove(KEEP)
+    file.unlink()
+    # The new xl.meta still names the released version, whose parts are gone.
+    volume.put("docs/history/inner", b"only in MinIO", id=B, time_s=TIME_S + 1)
+    await check_kept(store, volume, ["docs/history/inner"], f"(version {B}): the store lacks it", "have 1 item ")
+
+
 async def test_lost_and_found_of_a_mount_point_need_not_be_readable(store, volume, monkeypatch):
     scandir = os.scandir
 
