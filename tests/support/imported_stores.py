@@ -1,5 +1,7 @@
 """The import and `dynafs minio remove`, with a real node in this process."""
 
+from pathlib import Path
+
 import msgspec
 import pytest
 
@@ -74,8 +76,21 @@ class ImportedStore:
     async def remove(self, *flags, answer=None):
         """Return the exit code and the output of the removal."""
         flags = flags if answer else (*flags, "--yes")
-        code, out, err = await dynafs("minio", "remove", "--data", self.folder, *flags, data=answer)
+        with pytest.MonkeyPatch.context() as patch:
+            for name in ("rmdir", "unlink"):
+                patch.setattr(Path, name, _confined(getattr(Path, name), self.folder.parent))
+            code, out, err = await dynafs("minio", "remove", "--data", self.folder, *flags, data=answer)
         return code, " ".join((out + err).split())
+
+
+def _confined(remove, folder):
+    """A fault in the removal, such as a mutant's, can make it start at the root of the machine."""
+
+    def remove_inside(path, **options):
+        assert path.absolute().is_relative_to(folder), f"{path} is outside the test's folder"
+        remove(path, **options)
+
+    return remove_inside
 
 
 @pytest.fixture

@@ -418,7 +418,7 @@ async def test_folder_that_cannot_be_removed_is_left_empty(store, volume, monkey
     await store.take_over(volume.drives)
     rmdir = Path.rmdir
     busy = volume.drives[0] / "docs"
-    monkeypatch.setattr(Path, "rmdir", lambda path: rmdir(path if path != busy else Path("/proc")))
+    monkeypatch.setattr(Path, "rmdir", lambda path: rmdir(path if path != busy else busy / "none"))
     assert ((await store.remove())[0], everything(volume), store.state.folders) == (0, [busy], ["docs"])
 
 
