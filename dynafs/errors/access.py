@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import Literal
 
+from dynafs.errors.names import name_list
 from dynafs.errors.requests import RequestInvalid
 from dynafs.errors.root import DynafsError
 
@@ -70,6 +71,15 @@ class KeyExists(DynafsError):
 
     def __init__(self, key_id: str) -> None:
         super().__init__(f"there is a key {key_id}; revoke it first, or use another id", id=key_id)
+
+
+class PolicyInUse(DynafsError):
+    """A named policy cannot be removed while a key or a group has it."""
+
+    code = "policy_in_use"
+
+    def __init__(self, name: str, holders: Sequence[str]) -> None:
+        super().__init__(f"the policy {name} is attached to {name_list(holders)}; detach it first", name=name)
 
 
 class IdentityTokenInvalid(Unauthorized):

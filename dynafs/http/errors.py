@@ -22,6 +22,7 @@ STATUS: dict[type[errors.DynafsError], int] = {
     errors.Forbidden: 403,
     errors.QuotaExceeded: 403,
     errors.KeyExists: 409,
+    errors.PolicyInUse: 409,
     errors.FileChanged: 409,
     errors.LockNotEnabled: 409,
     errors.VersionLocked: 403,

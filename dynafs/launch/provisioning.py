@@ -210,7 +210,8 @@ def _new_key(services: Services, credential: Credential) -> AccessKey:
 
 
 def _as_administrator(key: AccessKey) -> AccessKey:
-    return replace(key, name=FIRST_KEY_NAME, rights=ROOT_KEY.rights, expires_unix_ms=0).with_grant("*", ("admin",))
+    key = replace(key, name=FIRST_KEY_NAME, rights=ROOT_KEY.rights, expires_unix_ms=0, is_disabled=False)
+    return key.with_grant("*", ("admin",))
 
 
 async def _await_founder(services: Services, managed: ManagedDirectory, wanted: Provisions) -> None:
@@ -257,7 +258,10 @@ async def _was_withdrawn(services: Services, credential: Credential) -> bool:
 
 
 async def _replace_earlier(services: Services, managed: ManagedDirectory, credential: Credential) -> bool:
-    """Make a key the administrator, and revoke the earlier ones. Return False if its id is that of another key."""
+    """Make a key the administrator in place of the earlier ones, whose service accounts it gets.
+
+    Return False if its id is that of another key.
+    """
     keys = services.access_keys
 
     def restored(found: AccessKey | None) -> AccessKey | None:
@@ -273,6 +277,7 @@ async def _replace_earlier(services: Services, managed: ManagedDirectory, creden
     for key_id in _earlier_ids(managed, credential):
         with suppress(NotFound):
             if (await keys.show(key_id)).name == FIRST_KEY_NAME:
+                await services.accounts.hand_over(key_id, credential.key_id)
                 await keys.revoke(key_id)
                 log.info("node.key_replaced", former=key_id, key=credential.key_id)
     return True
@@ -294,7 +299,7 @@ async def _review(services: Services, managed: ManagedDirectory, wanted: Provisi
         former.append(FormerKey.of(known.key, "secret" if known.key.name == FIRST_KEY_NAME else "taken"))
     elif known and (warning := weak_secret_warning(known.secret)):
         log.warning("node.weak_secret", reason=f"key {known.key.id}: {warning}")
-    if known is None or known.key.is_expired(services.clock.wall_ms()):
+    if known is None or known.key.rejection(services.clock.wall_ms()):
         return  # an earlier key may be the only one that works
     for key_id in _earlier_ids(managed, present):
         known = await services.access_keys.find(key_id)

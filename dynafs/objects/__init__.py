@@ -1,7 +1,7 @@
 """Builds what clients see out of records and chunks: buckets, objects, multipart uploads, events and audit logs.
 
-Imports: `cluster` and all that it may import. Each package may import those before it: `catalog`, `events`, `contents`,
-`multipart`, `gateway` and `auditing` (which do not import each other), `listening`.
+Imports: `cluster` and all that it may import. Each package may import those before it: `catalog`, `events` and `teams`,
+`contents`, `multipart`, `gateway` and `auditing`, `listening`. Those that an "and" joins do not import each other.
 
 Terms, in addition to those of `core`, `local` and `cluster`:
 

@@ -47,6 +47,7 @@ class GatewayServices(RequestServices):
             self.public_access,
             self.bucket_deleter,
             self.access_keys,
+            self.effective_keys,
             self.versioning,
             self.bucket_policies,
             self.upgrade,

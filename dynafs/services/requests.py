@@ -32,7 +32,10 @@ from dynafs.objects.catalog.bucket_settings import BucketSettings
 from dynafs.objects.catalog.bucket_writes import BucketWrites
 from dynafs.objects.catalog.buckets import Buckets
 from dynafs.objects.catalog.commit_modes import CommitModes
+from dynafs.objects.catalog.effective_keys import EffectiveKeys
 from dynafs.objects.catalog.file_acls import FileAclSwitch
+from dynafs.objects.catalog.key_changes import KeyChanges
+from dynafs.objects.catalog.key_records import KeyRecords
 from dynafs.objects.catalog.keyring import Keyring
 from dynafs.objects.catalog.listing import ListingReader
 from dynafs.objects.catalog.listing_slots import ListingSlots
@@ -72,6 +75,8 @@ from dynafs.objects.multipart.open_uploads import OpenUploads
 from dynafs.objects.multipart.unlisted_uploads import UnlistedUploads
 from dynafs.objects.multipart.upload_records import UploadRecords
 from dynafs.objects.multipart.upload_sessions import UploadSessions
+from dynafs.objects.teams.accounts import Accounts
+from dynafs.objects.teams.teams import Teams
 from dynafs.services.dependencies import BasicServices, Dependencies
 
 
@@ -247,21 +252,19 @@ class RequestServices(BasicServices):
         buckets = self.buckets
         settings = self.bucket_settings
         support = PolicySupport(self.cluster, self.consensus)
-        self.access_keys = AccessKeys(
-            self.records,
-            self.committer,
-            self.lister,
-            clock,
-            self.own_quorum,
-            self._sealer,
-            support,
-            self.waking,
-            self._founder_since_ms,
+        records = self.key_records = KeyRecords(
+            self.records, self.committer, self.lister, clock, self.own_quorum, self.waking, self._founder_since_ms
         )
+        changes = KeyChanges(records, support)
+        self.access_keys = AccessKeys(records, changes, clock, self._sealer)
+        self.effective_keys = EffectiveKeys(self.access_keys, records, clock)
+        self.teams = Teams(records, changes, clock)
+        self.accounts = Accounts(self.access_keys, self.effective_keys, records, clock)
         # Nodes that took themselves for a new cluster may have created a key that the real one has revoked.
         self.disk.observe(self.access_keys.drop_all)
+        self.disk.observe(self.effective_keys.drop_all)
         self.roles = Roles(self.access_keys, self.upgrade)
-        self.sessions = Sessions(self.access_keys, clock, self.settings.cluster.secret)
+        self.sessions = Sessions(self.effective_keys, clock, self.settings.cluster.secret)
         self.public_access = PublicAccess(self.access_keys, buckets, clock, settings)
         self.bucket_access = BucketAccess(self.access_keys, buckets, clock)
         self.bucket_acls = BucketAcls(settings, self.public_access, support)

@@ -18,6 +18,7 @@ from dynafs.objects.catalog.bucket_deletion import BucketDeleter
 from dynafs.objects.catalog.bucket_quorums import BucketQuorums
 from dynafs.objects.catalog.bucket_settings import BucketSettings
 from dynafs.objects.catalog.buckets import Buckets
+from dynafs.objects.catalog.effective_keys import EffectiveKeys
 from dynafs.objects.catalog.file_acls import FileAclSwitch
 from dynafs.objects.catalog.keyring import Keyring
 from dynafs.objects.catalog.notifications import BucketNotifications
@@ -68,6 +69,7 @@ class Catalog(NamedTuple):
     public: PublicAccess
     deleter: BucketDeleter
     keys: AccessKeys
+    effective_keys: EffectiveKeys
     versioning: VersioningSwitch
     policies: BucketPolicies
     upgrade: UpgradeGate

@@ -66,7 +66,7 @@ class Provisioner:
     async def plan(self, spec: Spec, caller: AccessKey, *, prune: bool, context: RequestContext = NO_CONTEXT) -> Plan:
         """Return the steps to a spec. Raises RequestInvalid with all `problems` as evidence, ReadQuorumLost."""
         plan = Plan(self._catalog, await self._catalog.read(), spec, prune=prune)
-        await self._catalog.keys.confirm_operator(caller)
+        await self._catalog.effective_keys.confirm_operator(caller)
         if prune and not (spec.buckets or spec.access_keys):
             raise RequestInvalid("prune", "the spec is empty, so this would remove every bucket and key")
         plan_cluster(plan, self._switches)

@@ -37,6 +37,7 @@ class AuditEntry(msgspec.Struct, omit_defaults=True):
     range: the byte range that was read.
     key_name: the name that the key had at the time.
     rule: the rule by which the store deleted something.
+    parent: the user whose service account `key` is.
     """
 
     time: datetime
@@ -65,6 +66,7 @@ class AuditEntry(msgspec.Struct, omit_defaults=True):
     range: str = ""
     key_name: str = ""
     rule: str = ""
+    parent: str = ""
 
     @property
     def unix_ms(self) -> int:

@@ -5,6 +5,7 @@ from typing import Self
 
 import msgspec
 
+from dynafs.core.access.minio.user_policies import parse_user_policy, stored_user_policy
 from dynafs.core.access.policy.key_policies import key_policy_text
 from dynafs.core.access.policy.parser import stored_policy
 from dynafs.core.access.policy.statements import Policy
@@ -40,7 +41,7 @@ SECRET_PATTERN = re.compile(r"[!-~][ -~]{6,126}[!-~]")
 STRONG_SECRET_SIZE_MIN = 16
 #: Random bytes of a generated secret: 40 characters, as S3 clients expect them.
 SECRET_SIZE_BYTES = 30
-#: The expiry of a disabled key: over by any clock. Another expiry enables the key again.
+#: The expiry with which earlier releases imported a disabled key: over by any clock.
 DISABLED_UNIX_MS = 86_400_000
 GRANTS_MAX = 1000
 #: Of all scopes of a key: folder names make it no larger than bucket names can.
@@ -69,8 +70,15 @@ def check_key_id(key_id: str) -> str:
     return key_id
 
 
+def check_new_id(key_id: str) -> str:
+    """Return the id for a new key. Raises RequestInvalid."""
+    if check_key_id(key_id) in (ROOT_KEY.id, ANONYMOUS_ID):
+        raise RequestInvalid("id", f"{key_id} is reserved")
+    return key_id
+
+
 class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The record of one access key.
+    """The record of one access key. Roles, identity providers, groups and named policies are stored like keys.
 
     sealed_secret: the secret as `SecretSealer` has encrypted it, or empty for the anonymous key.
     expires_unix_ms: when the key expires, or 0 for never.
@@ -81,6 +89,15 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     trust, provider: set if the record is a role or an OpenID Connect provider, respectively. These cannot sign
         requests, but are parents of sessions.
     revoked: when each of a provider's users was revoked, in Unix milliseconds, by the digest of the user's name.
+    is_disabled: a disabled key signs nothing, nor do its sessions and service accounts. A disabled group only denies.
+    self_service: whether the key may change its own secret, and manage its own service accounts.
+    from_minio: whether `policy` has MinIO's meaning. For a group, whether disabling it suspends its members, as there.
+    uid: tells this record from earlier ones with its id. A key gets one with its first service account.
+    groups, attached: {name: uid} of its groups and its named policies.
+    parent, parent_uid: set if the key is a service account. Its `policy` then narrows what the parent may do.
+    accounts: {id: uid} of its service accounts. This only serves to find them, and may name some that are gone.
+    changed_unix_ms: when a named policy was last replaced.
+    expects_removal: whether a named policy is about to be removed, unless its record changes first.
     """
 
     id: str
@@ -96,11 +113,30 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     trust: Trust | None = None
     provider: Provider | None = None
     revoked: dict[bytes, int] = {}
+    is_disabled: bool = False
+    self_service: bool = False
+    from_minio: bool = False
+    uid: bytes = b""
+    groups: dict[str, bytes] = {}
+    attached: dict[str, bytes] = {}
+    parent: str = ""
+    parent_uid: bytes = b""
+    accounts: dict[str, bytes] = {}
+    description: str = ""
+    changed_unix_ms: int = 0
+    expects_removal: bool = False
 
     @property
     def parsed_policy(self) -> Policy | None:
         """Its policy, if it has one."""
-        return stored_policy(self.policy) if self.policy else None
+        if not self.policy:
+            return None
+        return stored_user_policy(self.policy) if self.from_minio else stored_policy(self.policy)
+
+    @property
+    def own_id(self) -> str:
+        """The id of its record. That differs from `id` while a service account acts as its parent."""
+        return self.id
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -115,6 +151,12 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     def is_expired(self, now_ms: int) -> bool:
         """Return whether the key ended at or before this time."""
         return 0 < self.expires_unix_ms <= now_ms
+
+    def rejection(self, now_ms: int) -> str:
+        """Return why the key signs nothing at this time, empty if it is in force."""
+        if 0 < self.expires_unix_ms <= now_ms:
+            return "the key has expired"
+        return "the key is disabled" if self.is_disabled else ""
 
     def allows(self, right: Right, bucket: str = "", path: str | None = None) -> bool:
         """Return whether the key grants what a route needs. See `granting` for `bucket` and `path`."""
@@ -180,11 +222,17 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """Return the key after `rights` are taken from what it may do in the cluster."""
         return msgspec.structs.replace(self, rights=tuple(right for right in self.rights if right not in rights))
 
-    def with_policy(self, document: str) -> Self:
-        """Return the key with this policy, or with none if it is empty. Raises PolicyInvalid."""
+    def with_policy(self, document: str, *, from_minio: bool = False) -> Self:
+        """Return the key with this policy, or with none if it is empty. Raises PolicyInvalid.
+
+        from_minio: whether the policy has MinIO's meaning, which only that of a service account can.
+        """
         if document and self.is_anonymous:
             raise PolicyInvalid('requests without a key have no policy; use "Principal": "*" in that of the bucket')
-        return msgspec.structs.replace(self, policy=document and key_policy_text(document, self.names))
+        if document and from_minio:
+            return msgspec.structs.replace(self, policy=parse_user_policy(document).text, from_minio=True)
+        text = document and key_policy_text(document, self.names)
+        return msgspec.structs.replace(self, policy=text, from_minio=False)
 
     def _changed(self, scope: str, held: set[BucketRight]) -> Self:
         grants = {one: rights for one, rights in self.grants.items() if one != scope}

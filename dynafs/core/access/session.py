@@ -13,7 +13,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from dynafs.core.access.actions import Action
+from dynafs.core.access.derived import DerivedKey, names_of_keys, readable_under
 from dynafs.core.access.key import AccessKey
 from dynafs.core.access.policy.parser import session_policy
 from dynafs.core.access.policy.statements import Policy
@@ -67,35 +67,16 @@ class Session(msgspec.Struct, frozen=True, array_like=True):
         return tuple(one for one in self.parents if not one.startswith(PROVIDER_PREFIX))
 
 
-class SessionKey(AccessKey, frozen=True, kw_only=True):
-    """A session with the union of its parents' current rights. It is never stored.
+class SessionKey(DerivedKey, frozen=True, kw_only=True):
+    """A session with the union of its parents' current rights.
 
-    id: the parent's id, or `sso:SUBJECT`. Bucket ownership and rate limits go by this id.
-    limit: the session policy.
-    principals: the names of the granting parents in bucket policies.
-    denied_as: the names of all parents, by which a Deny applies to the session.
-    readable: the prefixes of BUCKET/PATH under which `limit` always lets it get objects.
+    inherited: the statements of the granting parents, and every Deny of the others.
     owner_name: the parent's name, or the user of a web identity. Unlike `name`, a key's holder cannot choose it.
     """
 
     session: Session
     token: str
-    limit: Policy | None
-    inherited: Policy | None
-    principals: tuple[str, ...]
-    denied_as: tuple[str, ...]
-    readable: tuple[str, ...]
     owner_name: str = ""
-
-    @property
-    def parsed_policy(self) -> Policy | None:
-        """The statements of the granting parents, and every Deny of the others."""
-        return self.inherited
-
-
-def limit_of(key: AccessKey) -> Policy | None:
-    """Return the session policy, if this is a session with one."""
-    return key.limit if isinstance(key, SessionKey) else None
 
 
 def is_owner(key: AccessKey, bucket: str, maker: str) -> bool:
@@ -139,15 +120,12 @@ def session_key(session: Session, token: str, parents: Sequence[AccessKey]) -> S
         session=session,
         token=token,
         limit=limit,
-        readable=_readable(limit),
+        used_ids=session.parents,
+        readable=readable_under(limit),
         inherited=inherited,
-        principals=_names(granting),
-        denied_as=_names(parents),
+        principals=names_of_keys(granting),
+        denied_as=names_of_keys(parents),
     )
-
-
-def _names(keys: Sequence[AccessKey]) -> tuple[str, ...]:
-    return tuple(name for one in keys for name in (one.id, one.username) if name)
 
 
 def _inherited(session: Session, parent: AccessKey) -> Policy | None:
@@ -155,13 +133,6 @@ def _inherited(session: Session, parent: AccessKey) -> Policy | None:
     if policy is None or parent.id in session.granting:
         return policy
     return Policy(policy.text, [one for one in policy.statements if one.is_deny]) if policy.has_deny else None
-
-
-def _readable(limit: Policy | None) -> tuple[str, ...]:
-    if limit is None or Action.GET_FILE in limit.denies:
-        return ()
-    plain = [one for one in limit.allows.get(Action.GET_FILE, ()) if not (one.conditions or one.excludes_resources)]
-    return tuple(pattern.head for one in plain for pattern in one.resources("").all if pattern.is_prefix)
 
 
 def _joined(policies: Sequence[Policy]) -> Policy | None:

@@ -73,6 +73,7 @@ STORE_KEY_SETS = GatedFeature("store keys of a replaced ring", 8)
 CHANGED_QUORUMS = GatedFeature("a change of quorums", 10)
 IMPORTED_VERSIONS = GatedFeature("an imported version", 12)
 MINIO_RULES = GatedFeature("a bucket with MinIO's rules for policies", 13)
+TEAMS = GatedFeature("a group, a named policy, a service account or a disabled key", 13)
 
 # The ring change or switch that turns one of these on also makes the ring state keep older nodes out.
 RAISED_COPIES = Feature("a raised number of replicas", 5)

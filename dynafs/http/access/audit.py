@@ -15,6 +15,7 @@ import msgspec
 from dynafs.api.operating.audit import AuditEntry
 from dynafs.config import Settings
 from dynafs.config.sections import SECRET_FIELDS
+from dynafs.core.access.derived import DerivedKey
 from dynafs.core.access.session import SessionKey
 from dynafs.errors import DynafsError, Unauthorized
 from dynafs.http.access.callers import UNKNOWN, client_of
@@ -161,13 +162,21 @@ def _entry_of(record: RequestRecord, address: str, size_max: int) -> AuditEntry:
     if record.error is not None or record.part_error is not None:
         entry.denied_by = record.denied_by
         entry.claimed_key = record.claimed_key
-    if isinstance(key, SessionKey):
+    if isinstance(key, DerivedKey):
+        _add_parents(entry, key)
+    return entry
+
+
+def _add_parents(entry: AuditEntry, key: DerivedKey) -> None:
+    if not isinstance(key, SessionKey):
+        entry.key = key.own_id
+        entry.parent = key.id
+    else:
         session = key.session
         entry.key_name = key.owner_name
         entry.session = session.id
         entry.session_name = session.terms.name
         entry.roles = list(session.granting) if session.terms.subject else []
-    return entry
 
 
 def _without_secrets(details: object) -> object:

@@ -25,6 +25,7 @@ import msgspec
 from dynafs.config import HttpSettings, network_of
 from dynafs.core.access import ANONYMOUS_ID, AccessKey, Credential, Right, SignedUrlClaims, read_credential
 from dynafs.core.access.credential import readings_of
+from dynafs.core.access.derived import DerivedKey
 from dynafs.core.access.key import check_key_id
 from dynafs.core.access.session import ID_PREFIX, SessionKey
 from dynafs.core.access.signed_url import SIGNATURE_FIELDS, SIGNED_AT
@@ -34,8 +35,9 @@ from dynafs.http.access.session import CookieSession, mark_of, session_cookie, s
 from dynafs.http.headers.fields import Headers
 from dynafs.http.routing.parameters import query_pairs
 from dynafs.local.ports import Clock
-from dynafs.objects.catalog.access_keys import AccessKeys, KnownKey
+from dynafs.objects.catalog.access_keys import KnownKey
 from dynafs.objects.catalog.buckets import MAKER
+from dynafs.objects.catalog.effective_keys import EffectiveKeys
 from dynafs.objects.catalog.sessions import Sessions
 from dynafs.objects.gateway.authorization import NO_KEY, ROOT_KEY
 from dynafs.services import Services
@@ -73,7 +75,7 @@ class Caller(msgspec.Struct, frozen=True):
     def reference(self) -> str:
         """The id by which `Callers.holder` finds this caller again. Never log it: it can contain a session token."""
         key = self.key
-        return f"{key.session.id}.{key.token}" if isinstance(key, SessionKey) else key.id
+        return f"{key.session.id}.{key.token}" if isinstance(key, SessionKey) else key.own_id
 
     @property
     def writer(self) -> str:
@@ -83,9 +85,12 @@ class Caller(msgspec.Struct, frozen=True):
         and policy, because a session with other rights must not see the write's receipt.
         """
         key = self.key
+        if not isinstance(key, DerivedKey):
+            return key.id
         if isinstance(key, SessionKey) and (key.limit or key.session.terms.role):
             return f"{key.id} {key.session.terms.role} {key.session.terms.policy}"
-        return key.id
+        # Any user may pick the id of a revoked key for a service account, and must not get its receipts.
+        return " ".join(key.used_ids) if key.own_id != key.id else key.id
 
 
 #: A client without a credential and without rights.
@@ -95,9 +100,9 @@ UNKNOWN = Caller(NO_KEY, "", is_known=False)
 def client_of(settings: HttpSettings, caller: Caller, peer: Peer, headers: Headers) -> str:
     """Return the name of a request's client, by which the node shares out time and memory, and counts wrong keys.
 
-    The name consists of the authenticated key and the client's address. A session counts as its parent key, and a
-    request without a valid key as the anonymous key. Behind a trusted proxy, the forwarded address is used. Without a
-    key, an IPv6 address counts as its /64 network, because a host could take a new address for each guess.
+    The name consists of the authenticated key and the client's address. A session or a service account counts as its
+    parent key, and a request without a valid key as the anonymous key. Behind a trusted proxy, the forwarded address is
+    used. Without a key, an IPv6 address counts as its /64 network, because a host could take a new one for each guess.
     """
     address = client_address(settings, peer.address, headers) if settings.trusted_proxies else peer.address
     if not caller.is_known and ":" in address:
@@ -122,10 +127,10 @@ class Callers:
         """Return an instance that uses a node's keys, sessions and settings."""
         settings = services.settings
         return cls(
-            services.access_keys, services.clock, settings.http.token, settings.cluster.secret, services.sessions
+            services.effective_keys, services.clock, settings.http.token, settings.cluster.secret, services.sessions
         )
 
-    def __init__(self, keys: AccessKeys, clock: Clock, token: str, cluster_secret: str, sessions: Sessions) -> None:
+    def __init__(self, keys: EffectiveKeys, clock: Clock, token: str, cluster_secret: str, sessions: Sessions) -> None:
         """Derive the signing keys from the cluster secret.
 
         token: the value of `http.token`, which is empty if requests need no credential.
@@ -239,9 +244,8 @@ class Callers:
                 error.claimed_key = own[0]
                 rule = mismatch
             elif known := self._keys.recent(key_id) if is_wrong else await self._valid_if_readable(key_id):
-                has_expired = known.key.is_expired(self._clock.wall_ms())
                 error.claimed_key = key_id
-                rule = "the key has expired" if has_expired else mismatch
+                rule = known.key.rejection(self._clock.wall_ms()) or mismatch
             else:
                 continue
             return error.by_rule(rule) if is_wrong else error
@@ -339,8 +343,8 @@ class Callers:
             return None
 
     def _usable(self, known: KnownKey | None) -> KnownKey | None:
-        """Return the key if it has a secret, has not expired, and is neither a role nor an identity provider."""
-        is_usable = known is not None and known.secret and not known.key.is_expired(self._clock.wall_ms())
+        """Return the key if it has a secret, is in force, and is neither a role nor an identity provider."""
+        is_usable = known is not None and known.secret and not known.key.rejection(self._clock.wall_ms())
         return known if known and is_usable and known.key.trust is None and known.key.provider is None else None
 
 

@@ -57,7 +57,7 @@ class Access(msgspec.Struct, frozen=True):
         with suppress(RequestInvalid):  # a proxy's malformed header
             address = self.context("aws:sourceip")
         agent = "".join(self.context("aws:useragent") or ())[:USER_AGENT_SIZE_MAX]
-        return Actor(self.key.id, "".join(address or ()), agent.encode(errors="replace").decode())
+        return Actor(self.key.own_id, "".join(address or ()), agent.encode(errors="replace").decode())
 
     def for_one_file(self) -> "Access":
         """Return a copy for one of the many objects of a request, whose permit repeats only that one's checks."""
@@ -131,7 +131,7 @@ class Access(msgspec.Struct, frozen=True):
         if not await self.has_policies(bucket):
             return True
         decision = await self._decide(extra, bucket, None if extra.target == "bucket" else path, file)
-        if decision.is_allowed or decision.is_denied or decision.source == "session":
+        if decision.is_allowed or decision.is_denied or decision.is_beyond_limit:
             return decision.is_allowed
         decision = await self._decide(done, bucket, path, file)
         return decision.is_allowed and decision.source not in _BY_POLICY

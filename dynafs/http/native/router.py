@@ -8,7 +8,7 @@ from urllib.parse import unquote
 from aiohttp import web
 
 from dynafs.core.access import Action
-from dynafs.core.access.session import SessionKey
+from dynafs.core.access.derived import DerivedKey
 from dynafs.errors import DynafsError, ImportUnderWay, MethodNotAllowed, NotFound
 from dynafs.http.access.callers import Caller, without_signature
 from dynafs.http.access.conditions import (
@@ -98,7 +98,7 @@ class Router:
         Raises DynafsError.
         """
         # A fast-path request names one object and has no options. If a grant settles it, it needs no `Access`.
-        is_limited = isinstance(caller.key, SessionKey) and caller.key.limit
+        is_limited = isinstance(caller.key, DerivedKey) and caller.key.limit
         if (
             isinstance(request, FastRequest)
             and place

@@ -19,7 +19,7 @@ from aiohttp import web
 from dynafs.cluster.admission.scheduler import Scheduler
 from dynafs.cluster.admission.thread_share import ThreadShare
 from dynafs.cluster.admission.tickets import Metered
-from dynafs.core.access.session import SessionKey
+from dynafs.core.access.derived import DerivedKey
 from dynafs.core.files import FileName, Version
 from dynafs.errors import (
     BodyIncomplete,
@@ -209,9 +209,9 @@ class Exchange:
         request.caller = caller
         if not is_limited:
             return
-        if isinstance(caller.key, SessionKey):
-            for parent in caller.key.session.parents:
-                self._key_usage.note(parent)
+        if isinstance(caller.key, DerivedKey):
+            for key_id in caller.key.used_ids:
+                self._key_usage.note(key_id)
         elif caller.has_own_key:
             self._key_usage.note(caller.key.id)
         client = client_of(self._settings, caller, request.client, request.headers)

@@ -97,7 +97,7 @@ class RequestRecord(msgspec.Struct):
     @property
     def key_id(self) -> str:
         """Empty when the request had no valid key."""
-        return "" if self.caller is None else self.caller.key.id
+        return "" if self.caller is None else self.caller.key.own_id
 
     @property
     def claimed_key(self) -> str:

@@ -83,8 +83,8 @@ class Matcher:
         return AuditMatch(self._node, operation, effects, shortened(entry)) if effects else None
 
     def _has_sender(self, entry: AuditEntry) -> bool:
-        names = (entry.key, entry.key_name, entry.claimed_key, entry.session, entry.session_name, *entry.roles)
-        if self._keys and self._keys.isdisjoint(names):
+        names = (entry.key, entry.key_name, entry.parent, entry.claimed_key, entry.session, entry.session_name)
+        if self._keys and self._keys.isdisjoint((*names, *entry.roles)):
             return False
         return not self.wanted.client or is_within(entry.address, self.wanted.client)
 

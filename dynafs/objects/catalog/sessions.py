@@ -13,7 +13,8 @@ from dynafs.core.access.session_token import SessionSealer
 from dynafs.core.access.web_identity import is_revoked
 from dynafs.errors import SessionRefused
 from dynafs.local.ports import Clock
-from dynafs.objects.catalog.access_keys import AccessKeys, KnownKey
+from dynafs.objects.catalog.access_keys import KnownKey
+from dynafs.objects.catalog.effective_keys import EffectiveKeys
 
 #: Resolved sessions. One that is dropped costs the opening of its token.
 CACHED_MAX = 4096
@@ -33,7 +34,7 @@ class KnownSession(NamedTuple):
 class Sessions:
     """The sessions of a cluster. Nothing here writes a record."""
 
-    def __init__(self, keys: AccessKeys, clock: Clock, cluster_secret: str) -> None:
+    def __init__(self, keys: EffectiveKeys, clock: Clock, cluster_secret: str) -> None:
         self._keys = keys
         self._clock = clock
         self._sealer = SessionSealer(cluster_secret)
@@ -42,7 +43,7 @@ class Sessions:
     def issue(self, parents: Sequence[AccessKey], terms: Terms) -> KnownSession:
         """Return a new session, which expires no later than any parent. Raises PolicyInvalid, SessionTooLarge.
 
-        parents: as just read at a quorum; `AccessKeys.find` must return them. Several need `terms.subject`.
+        parents: as just read at a quorum; `EffectiveKeys.find` must return them. Several need `terms.subject`.
         """
         assert not any(isinstance(one, SessionKey) for one in parents)
         now_ms = self._clock.wall_ms()
@@ -86,5 +87,5 @@ class Sessions:
     async def _parents(self, session: Session, *, is_fresh: bool) -> list[KnownKey] | None:
         """Return the parents, None if one of them has ended the session."""
         found = [await self._keys.confirmed(one, is_fresh=is_fresh) for one in session.parents]
-        parents = [one for one in found if one is not None]
+        parents = [one for one in found if one is not None and not one.key.is_disabled]
         return parents if binding_of([one.key for one in parents]) == session.binding else None

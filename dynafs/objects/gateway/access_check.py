@@ -11,6 +11,7 @@ from difflib import get_close_matches
 
 from dynafs.api.policies import AccessAnswer, AccessQuestion, ActionDecision, PathAccess
 from dynafs.core.access import AccessKey, Action
+from dynafs.core.access.derived import ResolvedKey, limit_of
 from dynafs.core.access.policy import S3_ACTIONS, Decision, RequestContext, actions_named, context_of
 from dynafs.core.access.policy.condition_keys import CALLER_KEYS, CREATES_FILE, EXISTING_TAG, TAG_NAMES, parse_date
 from dynafs.core.files.name import FileName, check_bucket
@@ -19,6 +20,7 @@ from dynafs.objects.gateway.authorization import Authorizer
 
 _READ = (Action.GET_FILE, Action.LIST_FILES)
 _WRITE = (Action.PUT_FILE, Action.DELETE_FILE)
+_ON_CLUSTER = (Action.INSPECT, Action.OPERATE)
 #: {right: the actions that are checked for it}. These are only the main ones, or a policy that allows downloads and
 #: listings would not pass as `read`.
 _ACTIONS_BY_RIGHT = {
@@ -95,7 +97,9 @@ class AccessCheck:
         for action in actions:
             decision = await self._decide(key, action, bucket, path, context)
             statement = await self._statement(key, bucket, decision)
-            decisions.append(ActionDecision(action.permission, decision.is_allowed, decision.reason, statement))
+            reason = key.cluster_reason if isinstance(key, ResolvedKey) and action in _ON_CLUSTER else ""
+            reason = reason or decision.reason
+            decisions.append(ActionDecision(action.permission, decision.is_allowed, reason, statement))
         if actions[0].target != "cluster" and (note := _MARKS.get((await self._authorizer.mark(bucket)).rules)):
             notes.append(f"bucket {bucket} is marked as imported from MinIO: {note}")
         if context.absent:
@@ -141,10 +145,10 @@ class AccessCheck:
         """Return the JSON of the policy statement behind a decision, empty if there is none."""
         if decision.statement is None:
             return ""
-        texts = [key.policy]
-        if decision.source != "key_policy":
+        texts = [decision.origin.text if decision.origin else key.policy]
+        if decision.source != "key_policy" and not decision.origin:
             policies = await self._authorizer.policies(key, bucket)
-            texts = [policy.plain_text for policy in policies if policy.text != key.policy]
+            texts = [policy.plain_text for policy in policies if policy not in (key.parsed_policy, limit_of(key))]
         try:
             statements = json.loads(texts[0])["Statement"]
             statement = statements[decision.statement] if isinstance(statements, list) else statements

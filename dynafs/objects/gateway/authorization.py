@@ -8,7 +8,7 @@ needs. Access can come from:
 - being the bucket's maker, the key that created it;
 - the ACL of an object ("file" in names).
 
-A session key is a temporary credential, which may have a policy that restricts it (its `limit`). A decision is
+A session or a service account may have a policy that restricts it (its `limit`). A decision is
 UNMATCHED if nothing allows or denies the request, which is then refused.
 
 `BucketPolicies.may_deny` and `may_have_acls` tell without any read whether a bucket may have a Deny or object ACLs. If
@@ -19,6 +19,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 
 from dynafs.core.access import ANONYMOUS_ID, AccessKey, Action, Right
+from dynafs.core.access.derived import DerivedKey, limit_of
 from dynafs.core.access.key import ROOT_KEY
 from dynafs.core.access.minio.marks import Mark
 from dynafs.core.access.policy import NO_CONTEXT, Decision, Policy, RequestContext
@@ -28,7 +29,7 @@ from dynafs.core.access.policy.file_acls import SETTING_ACLS, depends_on_acl, on
 from dynafs.core.access.policy.reach import denying_reads, is_listed, is_within_session, may_list_buckets, named_folders
 from dynafs.core.access.policy.request import Request
 from dynafs.core.access.rights import IN_BUCKETS
-from dynafs.core.access.session import SessionKey, is_owner, limit_of
+from dynafs.core.access.session import is_owner
 from dynafs.core.files import FileName, Version
 from dynafs.core.files.acls import PRIVATE, PUBLIC_READ, Acl, acl_of
 from dynafs.core.files.history.ids import NULL_ID
@@ -73,9 +74,11 @@ class Authorizer:
         This is the fast path for the common case. It needs no request context and no further checks, except whether a
         session may learn that an object is missing. False is not a refusal: it leaves the answer to `decide`.
         """
-        if key.policy or action.target != "file" or action.needs_key or self._policies.may_deny(bucket):
+        if action.target != "file" or action.needs_key or self._policies.may_deny(bucket):
             return False
-        if isinstance(key, SessionKey) and key.limit:
+        if key.policy and (policy := key.parsed_policy) and policy.has_deny:
+            return False
+        if isinstance(key, DerivedKey) and key.limit:
             if action is not Action.GET_FILE or path is None:
                 return False
             if not f"{bucket}/{path}".startswith(key.readable):  # prefixes that the session may always read
@@ -118,8 +121,10 @@ class Authorizer:
                 "a key is needed: send Authorization: Bearer ID.SECRET, or this node's http.token instead of "
                 "ID.SECRET; `dynafs credentials --data DIR` shows both on the node's machine"
             ).by_rule(f"without a key, {rule}")
-        # The statement's name is left out: the caller may have no right to read the policy.
-        reason = "" if decision is UNMATCHED else f"{action.permission}: {decision._replace(sid='').reason}"
+        # The names of the statement and its policy are left out: the caller may have no right to read them.
+        reason = (
+            "" if decision is UNMATCHED else f"{action.permission}: {decision._replace(sid='', origin=None).reason}"
+        )
         raise Forbidden(right, bucket if right in IN_BUCKETS else "", reason).by_rule(rule)
 
     async def decide(
@@ -170,7 +175,7 @@ class Authorizer:
         rules = NO_RULES
         if self._policies.may_deny(bucket):
             rules = (await self._policies.find(bucket)).rules
-        if key.policy or rules.policy or isinstance(key, SessionKey):
+        if key.policy or rules.policy or isinstance(key, DerivedKey):
             if action in _UNVERSIONED_ACTIONS and await self._names_file_itself(request):
                 # Naming the null version must not get around a Deny on the object.
                 on_file = await self.decide(key, _UNVERSIONED_ACTIONS[action], bucket, path, context, file=file)
@@ -179,7 +184,7 @@ class Authorizer:
             await self._read_tags(key, request, rules)
         decision = evaluate(key, request, rules)
         # Further grants cannot override a Deny, or a refusal by the session's own policy.
-        if decision.is_allowed or decision.is_denied or decision.source == "session":
+        if decision.is_allowed or decision.is_denied or decision.is_beyond_limit:
             return decision
 
         # 2. Also the grants to everyone, and the rights of the bucket's maker.
@@ -281,7 +286,7 @@ class Authorizer:
             rules = (await self._policies.find(bucket)).rules
         else:
             rules = self._policies.last_known(bucket)
-        session_policy = key.limit if isinstance(key, SessionKey) else None
+        session_policy = key.limit if isinstance(key, DerivedKey) else None
         return tuple(filter(None, (key.parsed_policy, rules.policy, session_policy)))
 
     async def mark(self, bucket: str) -> Mark:

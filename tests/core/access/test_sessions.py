@@ -12,9 +12,10 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from msgspec.structs import replace
 
 from dynafs.core.access import AccessKey, Action, check_key_id, session
+from dynafs.core.access.derived import limit_of
 from dynafs.core.access.policy import Decision
 from dynafs.core.access.policy.evaluation import evaluate
-from dynafs.core.access.session import Session, Terms, binding_of, is_owner, limit_of
+from dynafs.core.access.session import Session, Terms, binding_of, is_owner
 from dynafs.core.access.session_token import SessionSealer
 from dynafs.errors import SessionTooLarge
 from tests.support.access_rules import (

@@ -51,7 +51,8 @@ async def test_unknown_ids_push_no_key_out(cluster, monkeypatch) -> None:
     assert await keys.find("abc") is not None
     for number in range(5):
         assert await keys.find(f"invented-{number}") is None
-    assert keys.recent("abc") is not None
+    monkeypatch.delattr(type(cluster.nodes["n1"].services.key_records), "read")
+    assert await keys.find("abc") is not None
 
 
 async def test_many_unknown_ids_cost_no_read_each(cluster, monkeypatch) -> None:

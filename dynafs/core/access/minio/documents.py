@@ -1,6 +1,6 @@
 """MinIO's policies as they are written."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Literal, NamedTuple
 
 import msgspec
@@ -12,7 +12,7 @@ Names = str | list[str] | None
 Value = str | bool | int | float
 
 #: MinIO accepts 20 KiB, but stores its own spelling of them, in which one character can take six.
-BUCKET_POLICY_SIZE_BYTES_MAX = 128 * 1024
+MINIO_POLICY_SIZE_BYTES_MAX = 128 * 1024
 
 
 class MinioStatement(msgspec.Struct, rename="pascal", forbid_unknown_fields=True):
@@ -58,10 +58,21 @@ class BucketStatement(NamedTuple):
 
 def read_bucket_policy(document: str | bytes) -> tuple[str, list[BucketStatement]]:
     """Return the text and the statements of a policy in any form that MinIO or Amazon accepts. Raises PolicyInvalid."""
-    text, root = read_document(document, BUCKET_POLICY_SIZE_BYTES_MAX)
+    text, statements = _read(document)
+    return text, [_bucket_statement(one) for one in statements]
+
+
+def read_user_policy(document: str | bytes) -> tuple[str, list[MinioStatement]]:
+    """Return the same of a named policy, or that of a service account, in which principals mean nothing."""
+    text, statements = _read(document)
+    return text, [_statement(one, _fields(one, STATEMENT_FIELDS)) for one in statements]
+
+
+def _read(document: str | bytes) -> tuple[str, list[Element]]:
+    text, root = read_document(document, MINIO_POLICY_SIZE_BYTES_MAX)
     others = Element(tuple((name, one.value) for name, one in root.fields().items() if name.lower() != "id"))
     listed = _fields(others, ("Version", "Statement")).get("Statement")
-    return text, [_statement(one) for one in listed.items()] if listed else []
+    return text, listed.items() if listed else []
 
 
 def _fields(element: Element, known: Sequence[str]) -> dict[str, Element]:
@@ -75,28 +86,32 @@ def _fields(element: Element, known: Sequence[str]) -> dict[str, Element]:
     return {name: member for name, member in found.items() if member.value not in (None, [], ())}
 
 
-def _statement(element: Element) -> BucketStatement:
+def _bucket_statement(element: Element) -> BucketStatement:
     fields = _fields(element, STATEMENT_FIELDS)
+    given = _statement(element, fields)
+    either(element, fields, "Resource")
+    principal = either(element, fields, "Principal")
+    if principal.value != "*":
+        principal = _fields(principal, ("AWS",)).get("AWS") or principal.refuse('use "*" or {"AWS": ["KEY"]}')
+    respelled = Element(tuple((name, member.value) for name, member in fields.items()), element.at)
+    return BucketStatement(given, frozenset(_texts(principal)), "NotPrincipal" in fields, respelled)
+
+
+def _statement(element: Element, fields: Mapping[str, Element]) -> MinioStatement:
     effect = fields.get("Effect") or element.refuse("Effect is missing")
     if effect.text() not in ("Allow", "Deny"):
         effect.refuse(f"{effect.text()[:100]!r} is neither Allow nor Deny")
     actions = _texts(either(element, fields, "Action"))
-    resources = _texts(either(element, fields, "Resource"))
-    principal = either(element, fields, "Principal")
-    if principal.value != "*":
-        principal = _fields(principal, ("AWS",)).get("AWS") or principal.refuse('use "*" or {"AWS": ["KEY"]}')
     blocks = fields["Condition"].fields() if "Condition" in fields else {}
-    given = MinioStatement(
+    return MinioStatement(
         "Allow" if effect.value == "Allow" else "Deny",
         fields["Sid"].text() if "Sid" in fields else "",
         action=actions if "Action" in fields else None,
         not_action=None if "Action" in fields else actions,
-        resource=resources if "Resource" in fields else None,
-        not_resource=None if "Resource" in fields else resources,
+        resource=_texts(fields["Resource"]) if "Resource" in fields else None,
+        not_resource=_texts(fields["NotResource"]) if "NotResource" in fields else None,
         condition={operator: _tests(block) for operator, block in blocks.items()},
     )
-    respelled = Element(tuple((name, member.value) for name, member in fields.items()), element.at)
-    return BucketStatement(given, frozenset(_texts(principal)), "NotPrincipal" in fields, respelled)
 
 
 def _texts(element: Element) -> list[str]:

@@ -4,7 +4,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 
-from dynafs.core.access import Action
+from dynafs.core.access.actions import Action
 from dynafs.core.access.minio.conditions import with_conditions
 from dynafs.core.access.minio.documents import MinioPolicy, MinioStatement, Names, Value
 from dynafs.core.access.minio.statements import (

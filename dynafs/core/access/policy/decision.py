@@ -10,12 +10,26 @@ Source = Literal[
     "key_policy",
     "bucket_policy",
     "session",
+    "account",
     "public_access_block",
     "public_file",
     "private_file",
     "setting_acl",
     "default",
 ]
+
+
+class Origin(NamedTuple):
+    """One of the policies of a key that has several.
+
+    subject: names the policy for people, with the group through which the key has it.
+    only_denies: whether its Allows are left out, because that group is disabled.
+    """
+
+    subject: str
+    text: str
+    from_minio: bool = False
+    only_denies: bool = False
 
 
 class Decision(NamedTuple):
@@ -25,6 +39,7 @@ class Decision(NamedTuple):
     sid: the name of that statement.
     scope: the scope of the deciding grant. For a statement, it is the statement's bucket if the request names none. For
         a public file, it is the setting that suspends the file's ACL.
+    origin: the policy of the deciding statement, if `source` does not tell.
     """
 
     is_allowed: bool
@@ -32,6 +47,7 @@ class Decision(NamedTuple):
     statement: int | None = None
     sid: str = ""
     scope: str = ""
+    origin: Origin | None = None
 
     @property
     def is_denied(self) -> bool:
@@ -39,10 +55,17 @@ class Decision(NamedTuple):
         return not self.is_allowed and self.statement is not None and self.source != "public_access_block"
 
     @property
+    def is_beyond_limit(self) -> bool:
+        """Whether a session or a service account is refused by its own policy, which nothing can overrule either."""
+        return self.source in ("session", "account")
+
+    @property
     def reason(self) -> str:
         """What decided, for people."""
         statement = f"Statement[{self.statement}]" + (f" ({self.sid[:100]!r})" if self.sid else "")
         verb = "allows" if self.is_allowed else "denies"
+        if self.origin:
+            return f"{statement} of {self.origin.subject} {verb} it"
         policy = f"the policy of bucket {self.scope}" if self.scope else "the bucket's policy"
         return {
             "operator": "operators may do this",
@@ -54,6 +77,9 @@ class Decision(NamedTuple):
             "session": f"{statement} of the session policy denies it"
             if self.is_denied
             else "the session may not do this",
+            "account": "the service account's policy denies it"
+            if self.is_denied
+            else "the service account's policy does not allow it",
             "public_access_block": f"RestrictPublicBuckets disables {statement} of the bucket's policy",
             "public_file": "the object's ACL is public-read" + (self.scope and f", but {self.scope} suspends that"),
             "private_file": "the object's ACL is private, so public grants and statements do not apply",

@@ -1,9 +1,10 @@
 """The decision on a request: any Deny wins, then any grant or Allow suffices, and all else is refused.
 
-A session gets the decision of its parents, unless its own policy does not allow the request.
+A session or a service account gets the decision of its parents, unless its own policy does not allow the request.
 """
 
 from dynafs.core.access.actions import Action
+from dynafs.core.access.derived import DerivedKey
 from dynafs.core.access.key import ROOT_KEY, AccessKey
 from dynafs.core.access.policy.bucket_rules import NO_RULES, BucketRules
 from dynafs.core.access.policy.condition_keys import JWT, JWT_KEYS
@@ -21,6 +22,7 @@ _OPERATOR = Decision(is_allowed=True, source="operator")
 _OWNER = Decision(is_allowed=True, source="owner")
 UNMATCHED = Decision(is_allowed=False, source="default")
 _BEYOND_SESSION = Decision(is_allowed=False, source="session")
+_BEYOND_ACCOUNT = Decision(is_allowed=False, source="account")
 
 
 def evaluate(
@@ -35,14 +37,14 @@ def evaluate(
     own = key.parsed_policy
     if action in _ON_POLICIES and key.allows(Right.OPERATE):
         return _OPERATOR
-    if own is None and rules.policy is None and not isinstance(key, SessionKey):
+    if own is None and rules.policy is None and not isinstance(key, DerivedKey):
         return _granted(key, request, everyone, maker) or UNMATCHED
     facts = facts_of(key, request)
     if own and (found := own.denying(facts)):
         return decided_by("key_policy", found)
     if rules.policy and (found := rules.policy.denying(facts)):
         return decided_by("bucket_policy", found)
-    if isinstance(key, SessionKey) and (refusal := _refused_to_session(key, facts)):
+    if isinstance(key, DerivedKey) and (refusal := _beyond_limit(key, facts)):
         return refusal
     return _granted(key, request, everyone, maker) or _allowed(facts, own, rules)
 
@@ -50,30 +52,31 @@ def evaluate(
 def facts_of(key: AccessKey, request: Request) -> ConditionFacts:
     """Return what statements see of a key's request."""
     facts = ConditionFacts(request, key.id, "" if key.is_anonymous else key.username or key.id)
-    if isinstance(key, SessionKey):
+    if isinstance(key, DerivedKey):
         facts.names += key.principals
         facts.denied_as += key.denied_as
-        if key.session.terms.claims:
+        if isinstance(key, SessionKey) and key.session.terms.claims:
             facts.add_claims(key.session.terms.claims)
     elif key.trust:  # a role makes no requests: this is `dynafs key check`
         facts.add_claims({name.removeprefix(JWT): request.context(name) or () for name in JWT_KEYS})
     return facts
 
 
-def _refused_to_session(key: SessionKey, facts: ConditionFacts) -> Decision | None:
+def _beyond_limit(key: DerivedKey, facts: ConditionFacts) -> Decision | None:
     action = facts.request.action
-    if action is Action.MANAGE_KEYS:
-        return _BEYOND_SESSION
+    refusal = _BEYOND_SESSION if isinstance(key, SessionKey) else _BEYOND_ACCOUNT
+    if action is Action.MANAGE_KEYS and refusal is _BEYOND_SESSION:
+        return refusal
     if key.limit is None:
         return None
     if key.limit.has_deny and (found := key.limit.denying(facts)):
-        return decided_by("session", found)
-    return None if action.right in (Right.ANY, Right.OPEN) or key.limit.allowing(facts) else _BEYOND_SESSION
+        return decided_by(refusal.source, found)
+    return None if action.right in (Right.ANY, Right.OPEN) or key.limit.allowing(facts) else refusal
 
 
 def decided_by(source: Source, statement: Statement) -> Decision:
     """Return the decision of a statement."""
-    return Decision(not statement.is_deny, source, statement.index, statement.sid)
+    return Decision(not statement.is_deny, source, statement.index, statement.sid, origin=statement.origin)
 
 
 def is_reserved(action: Action) -> bool:

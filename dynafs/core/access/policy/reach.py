@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import product
 
 from dynafs.core.access.actions import Action
+from dynafs.core.access.derived import limit_of
 from dynafs.core.access.key import ANONYMOUS_ID, AccessKey
 from dynafs.core.access.policy.bucket_rules import BucketRules, rules_of
 from dynafs.core.access.policy.condition_keys import RequestContext
@@ -12,7 +13,6 @@ from dynafs.core.access.policy.patterns import patterns_for
 from dynafs.core.access.policy.request import Request
 from dynafs.core.access.policy.statements import Policy, Statement
 from dynafs.core.access.rights import Right
-from dynafs.core.access.session import limit_of
 
 
 def is_listed(key: AccessKey, bucket: str, settings: Mapping[str, str], context: RequestContext, now_ms: int) -> bool:

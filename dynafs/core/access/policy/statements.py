@@ -2,12 +2,14 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from functools import lru_cache
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from dynafs.core.access.actions import Action
 from dynafs.core.access.policy.condition_keys import EXISTING_TAG, GROUPS, SOME_GROUPS
 from dynafs.core.access.policy.conditions import Condition
+from dynafs.core.access.policy.decision import Origin
 from dynafs.core.access.policy.patterns import Patterns, User
 from dynafs.core.access.policy.request import ConditionFacts
 
@@ -28,6 +30,7 @@ class Statement:
     is_by_start: whether beginning with one of the starts is also sufficient.
     audience: whether it applies only to callers with a key, or only to those without; see `minio.marks`.
     unless: it does not apply to a request that one of these applies to.
+    origin: its policy, once it has been joined with the statements of others.
     """
 
     index: int
@@ -44,6 +47,7 @@ class Statement:
     is_by_start: bool = False
     audience: Literal["", "keys", "strangers"] = ""
     unless: Sequence["Statement"] = ()
+    origin: Origin | None = None
 
     @property
     def is_public(self) -> bool:
@@ -122,6 +126,24 @@ class Statement:
         )
 
 
+class AdminRules(NamedTuple):
+    """What a policy with MinIO's meaning says about the actions of MinIO's admin API.
+
+    allows_all: whether it allows `admin:*` without a condition.
+    denies: patterns of the actions that it may deny.
+    """
+
+    allows_all: bool = False
+    denies: frozenset[str] = frozenset()
+
+    def is_denied(self, action: str) -> bool:
+        """Return whether it may deny an action."""
+        return any(fnmatchcase(action.lower(), pattern.lower()) for pattern in self.denies)
+
+
+NO_ADMIN_RULES = AdminRules()
+
+
 class Policy:
     """A compiled policy.
 
@@ -141,7 +163,9 @@ class Policy:
         new_feature: str = "",
         plain_text: str = "",
         is_minio: bool = False,
+        admin: AdminRules = NO_ADMIN_RULES,
     ) -> None:
+        self.admin = admin
         self.new_feature = new_feature
         self.text = text
         self.plain_text = plain_text or text

@@ -1,7 +1,6 @@
 """Access keys: making, showing, changing and revoking them."""
 
 import asyncio
-import base64
 import time
 from collections.abc import Callable, Iterable
 
@@ -10,11 +9,11 @@ from aiohttp import web
 
 from dynafs.api.keys import Key, KeyExpiry, KeyGrant, Keys, KeySecret, MadeKey, NewKey
 from dynafs.core.access import ANONYMOUS_ID, AccessKey, Right, check_key_id, check_secret
-from dynafs.core.access.key import SECRET_SIZE_BYTES, new_anonymous_key
+from dynafs.core.access.key import check_new_id, new_anonymous_key
 from dynafs.core.access.missing_buckets import expected_buckets
 from dynafs.core.access.owned_buckets import inheritance_warning
 from dynafs.core.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, given_by
-from dynafs.errors import DynafsError, KeyExists, NotFound, RequestInvalid
+from dynafs.errors import DynafsError, NotFound, RequestInvalid
 from dynafs.http.access.callers import TOKEN_ID
 from dynafs.http.native.missing_buckets import missing_warnings
 from dynafs.http.responses import json_response
@@ -23,8 +22,6 @@ from dynafs.http.routing.route import Call, PlainCall
 from dynafs.objects.catalog.buckets import MAKER
 from dynafs.services import Services
 
-#: Random bytes of an id: 16 characters, as S3 clients expect them.
-ID_SIZE_BYTES = 10
 #: For the listing that finds the buckets of a key. It outlasts a call to a frozen node.
 OWNED_WAIT_S = 10.0
 
@@ -43,7 +40,7 @@ class KeyRoutes:
 
     def __init__(self, services: Services) -> None:
         self._keys = services.access_keys
-        self._random_bytes = services.clock.random_bytes
+        self._confirm_operator = services.effective_keys.confirm_operator
         self._usage = services.key_usage
         self._file_acls = services.file_acls
         self._services = services
@@ -64,12 +61,10 @@ class KeyRoutes:
     async def make(self, call: Call[None, NoQuery, NewKey]) -> web.StreamResponse:
         """Make a key, or import one. Its secret is in this response alone."""
         new = call.body
-        made_id = base64.b32encode(self._random_bytes(ID_SIZE_BYTES)).decode() if new.id is None else new.id
+        made_id = self._keys.new_id() if new.id is None else new.id
         secret = self._secret(new.secret)
-        if check_key_id(made_id) in (TOKEN_ID, ANONYMOUS_ID):
-            raise RequestInvalid("id", f"{made_id} is reserved")
         key = AccessKey(
-            id=made_id,
+            id=check_new_id(made_id),
             name=new.name,
             created_unix_ms=int(time.time() * 1000),
             expires_unix_ms=new.expires_unix_ms,
@@ -83,16 +78,14 @@ class KeyRoutes:
             shown = await self._with_owned(shown)
         if shown.owned_buckets:
             shown = _with_note(shown, inheritance_warning(made_id, shown.owned_buckets))
-        await self._keys.confirm_operator(call.caller.key)
-        if await self._find(made_id) is not None:
-            raise KeyExists(made_id)
-        await self._keys.store(key, secret)
+        await self._confirm_operator(call.caller.key)
+        await self._keys.create(key, secret)
         return json_response(MadeKey(shown, secret), 201)
 
     async def reissue(self, call: Call[str, NoQuery, KeySecret]) -> web.StreamResponse:
         """Give a secret to a key that became unreadable with the loss of the cluster secret."""
         secret = self._secret(call.body.secret)
-        await self._keys.confirm_operator(call.caller.key)
+        await self._confirm_operator(call.caller.key)
         return json_response(MadeKey(self._shown(await self._keys.reissue(call.target, secret)), secret))
 
     async def set_secret(self, call: Call[str, NoQuery, KeySecret]) -> web.StreamResponse:
@@ -100,7 +93,7 @@ class KeyRoutes:
         if call.target == TOKEN_ID:
             raise RequestInvalid("id", f"{TOKEN_ID} stands for the setting http.token; change it on each node")
         secret = self._secret(call.body.secret)
-        await self._keys.confirm_operator(call.caller.key)
+        await self._confirm_operator(call.caller.key)
         return json_response(MadeKey(self._shown(await self._keys.set_secret(call.target, secret)), secret))
 
     async def allow(self, call: Call[str, NoQuery, KeyGrant]) -> web.StreamResponse:
@@ -113,7 +106,7 @@ class KeyRoutes:
 
     async def expire(self, call: Call[str, NoQuery, KeyExpiry]) -> web.StreamResponse:
         """Set when a key ends."""
-        await self._keys.confirm_operator(call.caller.key)
+        await self._confirm_operator(call.caller.key)
         found = await self._change(
             call.target, lambda key: msgspec.structs.replace(key, expires_unix_ms=call.body.expires_unix_ms)
         )
@@ -121,18 +114,18 @@ class KeyRoutes:
 
     async def revoke(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """End a key permanently."""
-        await self._keys.confirm_operator(call.caller.key)
+        await self._confirm_operator(call.caller.key)
         await self._keys.revoke(call.target)
         return web.Response(status=204)
 
     async def end_sessions(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """End the temporary credentials of a key or role, which itself stays valid."""
-        await self._keys.confirm_operator(call.caller.key)
+        await self._confirm_operator(call.caller.key)
         await self._keys.end_sessions(call.target)
         return web.Response(status=204)
 
     async def _grant(self, call: Call[str, NoQuery, KeyGrant], *, is_given: bool) -> web.StreamResponse:
-        await self._keys.confirm_operator(call.caller.key)
+        await self._confirm_operator(call.caller.key)
         bucket = call.body.bucket
         rights = call.body.rights
         if bucket:
@@ -169,16 +162,8 @@ class KeyRoutes:
         assert found is not None
         return found
 
-    async def _find(self, wanted: str) -> AccessKey | None:
-        try:
-            return await self._keys.show(wanted)
-        except NotFound:
-            return None
-
     def _secret(self, given: str | None) -> str:
-        if given is not None:
-            return check_secret(given)
-        return base64.urlsafe_b64encode(self._random_bytes(SECRET_SIZE_BYTES)).decode()
+        return self._keys.new_secret() if given is None else check_secret(given)
 
     async def _with_warnings(self, keys: list[AccessKey]) -> list[Key]:
         found = await self._roles.warnings(keys)

@@ -11,6 +11,7 @@ from dynafs.core.access import ANONYMOUS_ID, AccessKey, Action
 from dynafs.core.access.minio.marks import UNMARKED, Mark
 from dynafs.core.access.policy.key_policies import key_policy_text
 from dynafs.core.access.policy.visitors import opens_files
+from dynafs.core.access.teams.effective import effective_key
 from dynafs.core.files.name import check_bucket
 from dynafs.errors import NotFound, PolicyInvalid
 from dynafs.http.headers.fields import write_condition_of
@@ -30,6 +31,7 @@ class PolicyRoutes:
 
     def __init__(self, services: Services) -> None:
         self._keys = services.access_keys
+        self._confirm_operator = services.effective_keys.confirm_operator
         self._policies = services.bucket_policies
         self._authorizer = services.authorizer
         self._file_acls = services.file_acls
@@ -62,13 +64,13 @@ class PolicyRoutes:
     async def set_of_key(self, call: Call[str, NoQuery, PolicyText]) -> web.StreamResponse:
         """Replace a key's policy."""
         text = _valid(call.body.policy, None)
-        await self._keys.confirm_operator(call.caller.key)
+        await self._confirm_operator(call.caller.key)
         await self._change_key(call.request, call.target, text)
         return _shown(key_policy_text(text))
 
     async def remove_of_key(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Remove a key's policy."""
-        await self._keys.confirm_operator(call.caller.key)
+        await self._confirm_operator(call.caller.key)
         await self._change_key(call.request, call.target, "")
         return web.Response(status=204)
 
@@ -110,12 +112,12 @@ class CheckRoutes:
     async def of_key(self, call: Call[str, NoQuery, AccessQuestion]) -> web.StreamResponse:
         """Answer whether a key may do something."""
         services = self._services
-        key = await self._key(call.target)
-        rejection = ""
-        if key.is_expired(services.clock.wall_ms()):
-            rejection = "the key has expired"
-        elif services.access_keys.is_unreadable(key):
-            rejection = "the key cannot be opened with this cluster.secret"
+        stored = await self._key(call.target)
+        effective = effective_key(stored, await services.key_records.around(stored))
+        key = effective or stored
+        rejection = key.rejection(services.clock.wall_ms()) if effective else f"its parent {key.parent} was revoked"
+        if services.access_keys.is_unreadable(stored):
+            rejection = rejection or "the key cannot be opened with this cluster.secret"
         answer = await self._check.answer(key, call.body, rejection)
         if key.is_anonymous and not services.settings.http.token:
             answer.notes.append("this node has no http.token, so its HTTP port treats everyone as the key `token`")

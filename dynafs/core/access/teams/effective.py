@@ -1,0 +1,122 @@
+"""Joins a key with its groups, named policies and parent into the key by which its requests are judged."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from functools import lru_cache
+
+from msgspec.structs import asdict
+
+from dynafs.core.access.derived import DerivedKey, ResolvedKey, names_of_keys, readable_under
+from dynafs.core.access.key import AccessKey
+from dynafs.core.access.minio.user_policies import stored_user_policy
+from dynafs.core.access.policy.decision import Origin
+from dynafs.core.access.policy.parser import stored_policy
+from dynafs.core.access.policy.statements import AdminRules, Policy
+from dynafs.core.access.rights import ClusterRight
+from dynafs.core.access.teams.roster import Roster
+
+#: In MinIO, the members of a disabled group lose all their permissions.
+_SUSPENSION = (
+    '{"Statement": [{"Effect": "Deny", "Action": "s3:*", "Resource": "arn:aws:s3:::*"},'
+    ' {"Effect": "Deny", "Action": "admin:*"}]}'
+)
+_ACCOUNT_POLICY = "the service account's policy"
+
+
+class AccountKey(DerivedKey, frozen=True, kw_only=True):
+    """A service account with its parent's current permissions. Its `limit` is the policy in its record."""
+
+    account: AccessKey
+
+    @property
+    def own_id(self) -> str:
+        """The id with which the account signs."""
+        return self.account.id
+
+
+def effective_key(key: AccessKey, roster: Roster) -> AccessKey | None:
+    """Return the key by which a stored key's requests are judged, None for a service account that has lost its parent.
+
+    roster: has at least what the key refers to, directly or not.
+    """
+    if not key.parent:
+        return _with_teams(key, roster)
+    parent = roster.parent_of(key)
+    return None if parent is None else _account_key(key, _with_teams(parent, roster))
+
+
+def _with_teams(key: AccessKey, roster: Roster) -> AccessKey:
+    origins = tuple(_origins(key, roster)) if key.groups or key.attached else ()
+    if not origins:
+        return key
+    inherited = _joined(origins)
+    rights, reason = _cluster_rights(key, origins)
+    fields = asdict(key) | {"policy": inherited.text, "rights": rights}
+    return ResolvedKey(**fields, inherited=inherited, cluster_reason=reason)
+
+
+def _origins(key: AccessKey, roster: Roster) -> Iterator[Origin]:
+    if key.policy:
+        yield Origin("the key's policy", key.policy, key.from_minio)
+    for name, policy in roster.policies_of(key).items():
+        yield Origin(f"the policy {name}", policy.policy, policy.from_minio)
+    for group_name, group in roster.groups_of(key).items():
+        if group.is_disabled and group.from_minio:
+            yield Origin(f"the rule for MinIO's disabled group {group_name}", _SUSPENSION, from_minio=True)
+        for name, policy in roster.policies_of(group).items():
+            subject = f"the policy {name} of the {'disabled group' if group.is_disabled else 'group'} {group_name}"
+            yield Origin(subject, policy.policy, policy.from_minio, only_denies=group.is_disabled)
+
+
+def _cluster_rights(key: AccessKey, origins: tuple[Origin, ...]) -> tuple[tuple[ClusterRight, ...], str]:
+    """Return a key's permissions on the cluster, and the policy that has decided them, if one has."""
+    rules = {one.subject: _labelled(one).admin for one in origins}
+    for subject, admin in rules.items():
+        if admin.denies:
+            return (), f"{subject} denies an admin action, which takes all permissions on the cluster"
+    for subject, admin in rules.items():
+        if admin.allows_all:
+            return key.with_rights(("operate",)).rights, f"{subject} allows admin:*"
+    return key.rights, ""
+
+
+@lru_cache(maxsize=4096)
+def _labelled(origin: Origin) -> Policy:
+    policy = stored_user_policy(origin.text) if origin.from_minio else stored_policy(origin.text)
+    kept = [replace(one, origin=origin) for one in policy.statements if one.is_deny or not origin.only_denies]
+    admin = policy.admin._replace(allows_all=False) if origin.only_denies else policy.admin
+    return Policy(origin.text, kept, admin=admin)
+
+
+@lru_cache(maxsize=1024)  # the members of a team share theirs
+def _joined(origins: tuple[Origin, ...]) -> Policy:
+    policies = [_labelled(one) for one in origins]
+    admin = AdminRules(denies=frozenset(pattern for one in policies for pattern in one.admin.denies))
+    statements = [each for one in policies for each in one.statements]
+    return Policy(", ".join(one.subject for one in origins), statements, admin=admin)
+
+
+def _account_key(account: AccessKey, parent: AccessKey) -> AccountKey:
+    limit = _labelled(Origin(_ACCOUNT_POLICY, account.policy, account.from_minio)) if account.policy else None
+    reason = parent.cluster_reason if isinstance(parent, ResolvedKey) else ""
+    return AccountKey(
+        id=parent.id,
+        name=account.name,
+        sealed_secret=account.sealed_secret,
+        created_unix_ms=account.created_unix_ms,
+        expires_unix_ms=min(filter(None, (account.expires_unix_ms, parent.expires_unix_ms)), default=0),
+        is_disabled=account.is_disabled or parent.is_disabled,
+        username=parent.username,
+        grants=parent.grants,
+        rights=() if limit else parent.rights,
+        cluster_reason="a service account with a policy has no permissions on the cluster" if limit else reason,
+        policy=parent.policy,
+        inherited=parent.parsed_policy,
+        limit=limit,
+        used_ids=(parent.id, account.id),
+        readable=readable_under(limit),
+        # An Allow that names the account itself would give it more than its parent has.
+        principals=names_of_keys([parent]),
+        denied_as=names_of_keys([parent, account]),
+        account=account,
+    )

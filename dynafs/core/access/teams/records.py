@@ -1,0 +1,117 @@
+"""The records of groups, named policies and service accounts, their references and their limits."""
+
+import json
+from collections.abc import Mapping
+
+from msgspec.structs import replace
+
+from dynafs.core.access.key import FIRST_KEY_NAME, NAME_SIZE_MAX, AccessKey
+from dynafs.errors import RequestInvalid
+
+#: Groups and named policies are stored like keys, under ids that no key can have.
+GROUP_PREFIX = "group:"
+POLICY_PREFIX = "policy:"
+UID_SIZE_BYTES = 12
+TEAM_NAME_SIZE_MAX = 128
+DESCRIPTION_SIZE_MAX = 256
+#: Of one key. A group has no limit on its members, since they are not in its record.
+GROUPS_MAX = 500
+#: Named policies of one key or group.
+ATTACHED_MAX = 500
+#: Of one parent.
+ACCOUNTS_MAX = 5000
+
+
+def check_team_name(name: str, what: str) -> str:
+    """Return the name of a group or a policy, as `what` says. Raises RequestInvalid."""
+    is_plain = name.isprintable() and name == name.strip() and "," not in name
+    if not is_plain or len(name) > TEAM_NAME_SIZE_MAX or name in ("", ".", ".."):
+        rule = f"1 to {TEAM_NAME_SIZE_MAX} printable characters, without commas, and without spaces at the ends"
+        raise RequestInvalid(what, f"the name of a {what} has {rule}")
+    return name
+
+
+def group_id(name: str) -> str:
+    """Return the id of a group's record. Raises RequestInvalid."""
+    return GROUP_PREFIX + check_team_name(name, "group")
+
+
+def policy_id(name: str) -> str:
+    """Return the id of a named policy's record. Raises RequestInvalid."""
+    return POLICY_PREFIX + check_team_name(name, "policy")
+
+
+def kind_of(record_id: str) -> str:
+    """Return `group`, `policy` or `key`."""
+    return record_id.partition(":")[0] if record_id.startswith((GROUP_PREFIX, POLICY_PREFIX)) else "key"
+
+
+def name_of(record_id: str) -> str:
+    """Return the name of a group or a policy, or the id of a key."""
+    return record_id if kind_of(record_id) == "key" else record_id.partition(":")[2]
+
+
+def _built_in(name: str, of_s3: list[str], of_admin: list[str]) -> AccessKey:
+    statements: list[object] = [{"Effect": "Allow", "Action": of_admin}] if of_admin else []
+    if of_s3:
+        statements.append({"Effect": "Allow", "Action": of_s3, "Resource": ["arn:aws:s3:::*"]})
+    text = json.dumps({"Version": "2012-10-17", "Statement": statements})
+    return AccessKey(id=policy_id(name), uid=b"built in", policy=text, from_minio=True)
+
+
+_DIAGNOSING = "BandwidthMonitor ConsoleLog OBDInfo Profiling Prometheus ServerInfo ServerTrace TopLocksInfo"
+#: By id: the policies that scripts for MinIO take for granted. They have a record only once they are replaced.
+BUILT_IN: Mapping[str, AccessKey] = {
+    one.id: one
+    for one in (
+        _built_in("consoleAdmin", ["s3:*"], ["admin:*"]),
+        _built_in("diagnostics", [], [f"admin:{name}" for name in _DIAGNOSING.split()]),
+        _built_in("readonly", ["s3:GetBucketLocation", "s3:GetObject"], []),
+        _built_in("readwrite", ["s3:*"], []),
+        _built_in("writeonly", ["s3:PutObject"], []),
+    )
+}
+
+
+def references_of(record: AccessKey | None) -> dict[str, bytes]:
+    """Return {id: uid} of the records that one refers to. Some may be gone."""
+    if record is None:
+        return {}
+    found = {GROUP_PREFIX + name: uid for name, uid in record.groups.items()}
+    found |= {POLICY_PREFIX + name: uid for name, uid in record.attached.items()}
+    return found | ({record.parent: record.parent_uid} if record.parent else {})
+
+
+def without_accounts(parent: AccessKey, gone: Mapping[str, bytes]) -> AccessKey:
+    """Return a key whose list lacks some service accounts, given as {id: uid}. A later one with such an id stays."""
+    return replace(parent, accounts={one: uid for one, uid in parent.accounts.items() if gone.get(one) != uid})
+
+
+def uses_teams(record: AccessKey) -> bool:
+    """Return whether a node without teams would misread a record."""
+    return bool(record.uid or record.is_disabled or record.self_service or record.from_minio or references_of(record))
+
+
+def check_record(record: AccessKey) -> None:
+    """Raise RequestInvalid if a record has something that its kind cannot have, or too much of it."""
+    name = name_of(record.id)
+    is_in_team = bool(record.groups or record.attached or record.accounts or record.self_service)
+    if (record.is_anonymous or record.trust or record.provider) and uses_teams(record):
+        raise RequestInvalid("id", f"{name} is no user; it has only its own grants and policy, and cannot be disabled")
+    if record.from_minio and not record.parent and kind_of(record.id) == "key":
+        raise RequestInvalid("policy", "only named policies and those of service accounts can have MinIO's meaning")
+    if record.parent:
+        if is_in_team or record.grants or record.rights or record.username:
+            advice = f"give them to {record.parent}, and narrow the account by a policy"
+            raise RequestInvalid("id", f"{name} is a service account, which has no permissions of its own; {advice}")
+        # A start takes the key of this name for the administrator.
+        if record.name == FIRST_KEY_NAME or len(record.name) > NAME_SIZE_MAX:
+            raise RequestInvalid("name", f"use at most {NAME_SIZE_MAX} characters, and not {FIRST_KEY_NAME!r}")
+    for field, size, size_max, unit in (
+        ("groups", len(record.groups), GROUPS_MAX, "groups"),
+        ("policies", len(record.attached), ATTACHED_MAX, "named policies"),
+        ("parent", len(record.accounts), ACCOUNTS_MAX, "service accounts"),
+        ("description", len(record.description), DESCRIPTION_SIZE_MAX, "characters in its description"),
+    ):
+        if size > size_max:
+            raise RequestInvalid(field, f"{name} can have at most {size_max} {unit}")

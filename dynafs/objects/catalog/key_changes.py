@@ -1,0 +1,188 @@
+"""Changes the records of keys, groups and named policies.
+
+Rule: a change replaces exactly the version that it was made from. Of two operators who change a record at the same
+time, neither gives back what the other one takes.
+
+A partitioned node trusts its own copy of a key that has only grants, and that copy may be old. So before a key gets its
+first Deny, all its owners get a version that they do not trust. A Deny can also arrive through a group or a named
+policy, and then this is done for each key below that record.
+
+Two rules span several records: that one, and that an attached policy is not removed. Both hold because each side
+writes first and looks at the other afterwards. Whoever changes the upper record marks it, and then lists the
+references to it. Whoever adds a reference stores it, and then looks for a mark. At least one of them sees the other.
+"""
+
+from collections.abc import Callable
+from contextlib import suppress
+
+from msgspec.structs import replace
+
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.core.access import AccessKey
+from dynafs.core.access.teams.records import check_record, kind_of, name_of, references_of, uses_teams
+from dynafs.core.access.teams.roster import Roster
+from dynafs.core.wire import features
+from dynafs.errors import NotFound, OutcomeUnknown, Overloaded, PolicyInUse, PreconditionFailed
+from dynafs.objects.catalog.key_records import RECORDS_AT_ONCE, KeyRecords, missing
+from dynafs.objects.catalog.policy_support import PolicySupport
+
+#: Times that a change is tried while others change the same record.
+ATTEMPTS_MAX = 20
+_OVERTAKEN = (PreconditionFailed, OutcomeUnknown)
+
+#: Gets a record, or None if there is none. Returns its next version, or None to leave it as it is.
+Change = Callable[[AccessKey | None], AccessKey | None]
+
+
+class KeyChanges:
+    """Makes conditional changes. All methods raise NotSafe, Overloaded and QuorumError."""
+
+    def __init__(self, records: KeyRecords, support: PolicySupport) -> None:
+        self._records = records
+        self._support = support
+
+    async def store(self, record: AccessKey) -> None:
+        """Create or replace a key, whatever is there."""
+        await self._admit(record)
+        await self._records.write(record, await self._records.latest(record.id), is_conditional=False)
+
+    async def change(self, record_id: str, change: Change) -> AccessKey | None:
+        """Replace a record by what `change` returns for it, and return that.
+
+        Raises what `change` raises, RequestInvalid for a record that cannot be, and NotFound if a group or a policy is
+        removed while the record gets it.
+        """
+        announced = None
+        replaced: list[AccessKey | None] = []
+        for _ in range(ATTEMPTS_MAX):
+            latest = await self._records.latest(record_id)
+            found = latest.record
+            changed = change(found)
+            if changed is None or changed == found:
+                changed = found
+                break
+            await self._admit(changed)
+            changed = replace(changed, expects_deny=False, expects_removal=False)
+            is_announced = latest.version is not None and latest.version.upload_id == announced
+            if found and not is_announced and await self._gets_first_deny(found, changed):
+                announced = await self._announce_deny(found)
+                continue
+            replaced.append(found)
+            with suppress(*_OVERTAKEN):
+                await self._records.write(changed, latest)
+                break
+        else:
+            raise _crowded(record_id)
+        if replaced and changed:
+            await self._confirm_references(replaced[0], changed, is_announced=announced is not None)
+        return changed
+
+    async def remove(self, record_id: str, check: Callable[[AccessKey], None] | None = None) -> AccessKey:
+        """Remove a key or a group, and return it. Raises NotFound.
+
+        check: raises unless the record may go. Without it, the removal also overrides concurrent changes.
+        """
+        removed = None
+        for _ in range(ATTEMPTS_MAX):
+            latest = await self._records.latest(record_id)
+            if latest.record is None:
+                if removed is None:
+                    raise missing(record_id)
+                return removed
+            if check:
+                check(latest.record)
+            removed = latest.record
+            with suppress(*_OVERTAKEN, NotFound):
+                await self._records.remove(removed, latest, is_conditional=check is not None)
+                return removed
+        raise _crowded(record_id)
+
+    async def remove_policy(self, record_id: str) -> None:
+        """Remove a named policy. Raises NotFound, PolicyInUse."""
+        await self._records.require(record_id)
+        for _ in range(ATTEMPTS_MAX):
+            if (latest := await self._records.latest(record_id)).record is None:
+                return None
+            if holders := Roster(await self._records.all()).below(latest.record):
+                raise PolicyInUse(name_of(record_id), [f"{kind_of(one.id)} {name_of(one.id)}" for one in holders])
+            with suppress(*_OVERTAKEN, NotFound):
+                if latest.record.expects_removal:
+                    return await self._records.remove(latest.record, latest, is_conditional=True)
+                await self._records.write(replace(latest.record, expects_removal=True), latest)
+        raise _crowded(record_id)
+
+    async def _admit(self, record: AccessKey) -> None:
+        check_record(record)
+        if is_of_teams := uses_teams(record):
+            await self._support.require(features.TEAMS)
+        if is_of_teams or record.policy or record.username:
+            await self._support.enable(record.parsed_policy)
+
+    async def _gets_first_deny(self, found: AccessKey, changed: AccessKey) -> bool:
+        is_same_policy = (changed.policy, changed.from_minio) == (found.policy, found.from_minio)
+        # No version of a service account is trusted without a quorum.
+        if changed.parent or (is_same_policy and not _added(found, changed)):
+            return False
+        roster = await self._records.around(found, changed)
+        if roster.has_deny(found):
+            return False
+        new = [roster.records[one] for one in _added(found, changed) if one in roster.records]
+        return roster.has_deny(changed) or any(one.expects_deny for added in new for one in roster.above(added))
+
+    async def _announce_deny(self, record: AccessKey) -> bytes | None:
+        """Make all owners distrust their own copy of each key that a Deny in this record reaches.
+
+        Return the id of the record's version that says so. This is a separate write, so that a retry which finds the
+        Deny knows that no owner was left out.
+        """
+        subject = f"{kind_of(record.id)} {name_of(record.id)}"
+        if kind_of(record.id) == "key":
+            self._support.check_first_deny(subject)
+            return await self._expect_deny(record.id)
+        await self._unwarned(record, subject)  # so that a refusal leaves no mark
+        marked = await self._expect_deny(record.id)
+        await gather_bounded(map(self._expect_deny, await self._unwarned(record, subject)), RECORDS_AT_ONCE)
+        return marked
+
+    async def _unwarned(self, record: AccessKey, subject: str) -> list[str]:
+        """Return the keys below a record that have no Deny yet. Raises NotSafe if there are some and a node is down."""
+        # The record itself may have its Deny already, if that has arrived while it got its reference.
+        roster = Roster(await self._records.all())
+        others = Roster([*roster.records.values(), replace(record, policy="", attached={})])
+        ids = [key.id for key in roster.keys_below(record) if not others.has_deny(key)]
+        if ids:
+            self._support.check_first_deny(f"key {ids[0]} through {subject}")
+        return ids
+
+    async def _expect_deny(self, record_id: str) -> bytes | None:
+        for _ in range(ATTEMPTS_MAX):
+            if (latest := await self._records.latest(record_id)).record is None:
+                return None
+            marked = replace(latest.record, expects_deny=True)
+            with suppress(*_OVERTAKEN):
+                return await self._records.write(marked, latest, at_all_owners=kind_of(record_id) == "key")
+        raise _crowded(record_id)
+
+    async def _confirm_references(self, found: AccessKey | None, changed: AccessKey, *, is_announced: bool) -> None:
+        """Look for what has happened to the targets of new references while those were being stored."""
+        added = {} if changed.parent else _added(found, changed)
+        for record_id, uid in added.items():
+            target = await self.change(record_id, _kept)
+            if target is None or target.uid != uid:
+                raise missing(record_id)
+        if added and found and not is_announced and await self._gets_first_deny(found, changed):
+            await self._announce_deny(changed)
+
+
+def _added(found: AccessKey | None, changed: AccessKey) -> dict[str, bytes]:
+    before = references_of(found)
+    return {one: uid for one, uid in references_of(changed).items() if before.get(one) != uid}
+
+
+def _kept(target: AccessKey | None) -> AccessKey | None:
+    """Take back the mark of a removal, whose conditional write then fails."""
+    return target and replace(target, expects_removal=False)
+
+
+def _crowded(record_id: str) -> Overloaded:
+    return Overloaded(f"too many clients change the {kind_of(record_id)} {name_of(record_id)}")

@@ -1,0 +1,209 @@
+"""The replicated records of keys, groups and named policies, in a bucket that no client can name.
+
+All reads here are at a quorum, unless their name says otherwise, and raise ReadQuorumLost.
+"""
+
+from collections.abc import Awaitable, Callable, Collection, Iterable
+from typing import NamedTuple
+
+from dynafs.cluster.coordinator.commit import UNSTAMPED, Committer
+from dynafs.cluster.coordinator.records import ReplicatedRecords
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.cluster.replica.remade_keys import origin_after
+from dynafs.core.access import AccessKey
+from dynafs.core.access.key import FIRST_KEY_NAME
+from dynafs.core.access.stored_key import decode_key, encode_key
+from dynafs.core.access.teams.records import BUILT_IN, kind_of, name_of, references_of
+from dynafs.core.access.teams.roster import Roster, is_account_of
+from dynafs.core.causality import Stamp
+from dynafs.core.files import FileName, Version, VersionKind
+from dynafs.core.files.history.upkeep import PERMANENT
+from dynafs.core.files.name import KEYS_BUCKET
+from dynafs.core.files.version import UPLOAD_ID_SIZE_BYTES
+from dynafs.core.files.write_condition import IF_ABSENT, WriteCondition
+from dynafs.core.quorum import ANY_COPY, QuorumPolicy
+from dynafs.errors import NotFound, ReadQuorumLost
+from dynafs.local.peers.waking import Waking
+from dynafs.local.ports import Clock
+from dynafs.objects.catalog.listing import ListingReader
+
+PAGE_KEYS = 1000
+#: Records that one request reads or writes concurrently.
+RECORDS_AT_ONCE = 16
+
+#: Returns those records with some ids that exist.
+Reader = Callable[[Collection[str]], Awaitable[list[AccessKey]]]
+
+
+class Latest(NamedTuple):
+    """What a read has found under an id.
+
+    version: the newest one, which may be a tombstone. A built-in policy has none until it is replaced.
+    """
+
+    record: AccessKey | None
+    version: Version | None
+
+    @property
+    def condition(self) -> WriteCondition:
+        """The condition of a write that replaces exactly this."""
+        if self.version is None or self.version.inline is None:
+            return IF_ABSENT
+        return WriteCondition(if_match='""', upload_id=self.version.upload_id)
+
+
+class KeyRecords:
+    """Reads, lists and writes the records."""
+
+    def __init__(
+        self,
+        records: ReplicatedRecords,
+        committer: Committer,
+        lister: ListingReader,
+        clock: Clock,
+        policy: QuorumPolicy,
+        waking: Waking,
+        known_since_ms: Callable[[], int],
+    ) -> None:
+        """Start without having listed anything.
+
+        known_since_ms: returns the time before which this node may have missed keys. See `replica.remade_keys`.
+        """
+        self._records = records
+        self._committer = committer
+        self._lister = lister
+        self._clock = clock
+        self._policy = policy
+        self._waking = waking
+        self._known_since_ms = known_since_ms
+        self._observers: list[Callable[[str], None]] = []
+        #: {id: its record as of a stamp}, so that a repeated `all` reads only what has changed
+        self._listed: dict[str, tuple[Stamp, AccessKey]] = {}
+
+    def observe(self, on_change: Callable[[str], None]) -> None:
+        """Call a function with the id of each record that this node writes, before and after the write."""
+        self._observers.append(on_change)
+
+    async def latest(self, record_id: str) -> Latest:
+        """Return what a conditional write of a record starts from."""
+        return _latest(record_id, (await self._records.read(_key_of(record_id), self._policy)).newest)
+
+    async def read(self, record_id: str) -> AccessKey | None:
+        """Return a record, None if there is none."""
+        while True:
+            try:
+                return (await self.latest(record_id)).record
+            except ReadQuorumLost:
+                # A node that was frozen, and not partitioned, has its quorum back in a moment.
+                if not await self._waking.wait():
+                    raise
+
+    async def read_any(self, record_id: str) -> tuple[bool, AccessKey | None]:
+        """Return whether some replica knows an id, and its record there."""
+        record, version = _latest(record_id, (await self._records.read(_key_of(record_id), ANY_COPY)).newest)
+        return version is not None, record
+
+    async def require(self, record_id: str) -> AccessKey:
+        """Return a record. Raises NotFound."""
+        record = (await self.latest(record_id)).record
+        if record is None:
+            raise missing(record_id)
+        return record
+
+    async def read_many(self, ids: Collection[str]) -> list[AccessKey]:
+        """Return those records with some ids that exist."""
+        found = await gather_bounded(map(self.read, ids), min(len(ids), RECORDS_AT_ONCE))
+        return [one for one in found if one]
+
+    async def accounts_of(self, parent: AccessKey) -> list[AccessKey]:
+        """Return the service accounts of a key by id, without reading any other key."""
+        return [one for one in await self.read_many(sorted(parent.accounts)) if is_account_of(one, parent)]
+
+    async def around(self, *records: AccessKey, read: Reader | None = None) -> Roster:
+        """Return all that some records refer to, directly or not.
+
+        read: replaces the reads at a quorum.
+        """
+        found: list[AccessKey] = []
+        asked: set[str] = set()
+        level: Iterable[AccessKey] = records
+        while ids := sorted({target for one in level for target in references_of(one)} - asked):
+            asked.update(ids)
+            level = await (read or self.read_many)(ids)
+            found += level
+        return Roster(found)
+
+    async def stamps(self, prefix: str = "") -> dict[str, Stamp]:
+        """Return {id: stamp of its newest version} for all records whose id has this prefix."""
+        found: dict[str, Stamp] = {}
+        after: bytes | None = b""
+        while after is not None:
+            page = await self._lister.page(KEYS_BUCKET, prefix, "", after, PAGE_KEYS, self._policy)
+            found |= {key_id: version.stamp for key_id, version in page.files}
+            after = page.after
+        return found
+
+    async def all(self, prefix: str = "") -> list[AccessKey]:
+        """Return the stored records whose id has this prefix, in the order of their ids."""
+        stamps = await self.stamps(prefix)
+        known = {one: held for one, held in self._listed.items() if stamps.get(one) == held[0]}
+        changed = await self.read_many([one for one in stamps if one not in known])
+        known |= {one.id: (stamps[one.id], one) for one in changed}
+        self._listed = {one: held for one, held in self._listed.items() if not one.startswith(prefix)} | known
+        return [known[one][1] for one in stamps if one in known]
+
+    async def write(
+        self, record: AccessKey, latest: Latest, *, is_conditional: bool = True, at_all_owners: bool = False
+    ) -> bytes:
+        """Replace a record, and return the id of the new version.
+
+        Raises PreconditionFailed if the write is conditional and `latest` is outdated, OutcomeUnknown, QuorumError.
+        """
+        upload_id = self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
+        metadata = self._metadata(record, latest)
+        draft = Version(UNSTAMPED, VersionKind.FILE, upload_id, metadata=metadata, inline=encode_key(record))
+        await self._commit(record.id, draft, latest.condition if is_conditional else None, at_all_owners=at_all_owners)
+        return upload_id
+
+    async def remove(self, record: AccessKey, latest: Latest, *, is_conditional: bool) -> None:
+        """Remove a record. Raises like `write`, and NotFound if a conditional removal comes too late."""
+        draft = Version(UNSTAMPED, VersionKind.TOMBSTONE, metadata=self._metadata(record, latest))
+        await self._commit(record.id, draft, latest.condition if is_conditional else None)
+
+    def _metadata(self, record: AccessKey, latest: Latest) -> dict[str, str]:
+        metadata = origin_after(latest.version, self._known_since_ms())
+        if record.name == FIRST_KEY_NAME:
+            metadata[PERMANENT] = "true"
+        return metadata
+
+    async def _commit(
+        self, record_id: str, draft: Version, condition: WriteCondition | None, *, at_all_owners: bool = False
+    ) -> None:
+        self._note_change(record_id)
+        try:
+            if condition is None:
+                await self._committer.commit(_key_of(record_id), draft, self._policy)
+            else:
+                commit = self._committer.commit_at_all if at_all_owners else self._committer.commit_if
+                await commit(_key_of(record_id), draft, condition, self._policy)
+        finally:  # a write that fails may still have taken effect
+            self._note_change(record_id)
+
+    def _note_change(self, record_id: str) -> None:
+        for on_change in self._observers:
+            on_change(record_id)
+
+
+def missing(record_id: str) -> NotFound:
+    """Return the error for a key, a group or a named policy that does not exist."""
+    return NotFound(kind_of(record_id), name_of(record_id))
+
+
+def _key_of(record_id: str) -> bytes:
+    return FileName.of_access_key(record_id).key
+
+
+def _latest(record_id: str, newest: Version | None) -> Latest:
+    return Latest(
+        BUILT_IN.get(record_id) if newest is None or newest.inline is None else decode_key(newest.inline), newest
+    )

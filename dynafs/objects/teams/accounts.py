@@ -1,0 +1,204 @@
+"""Service accounts, and a user's own secret."""
+
+import asyncio
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from typing import NamedTuple
+from weakref import WeakValueDictionary
+
+from msgspec.structs import replace
+
+from dynafs.core.access import AccessKey, Right, check_secret
+from dynafs.core.access.key import ROOT_KEY, check_new_id
+from dynafs.core.access.teams.authority import Chore, check_authority
+from dynafs.core.access.teams.records import UID_SIZE_BYTES, check_record, without_accounts
+from dynafs.core.access.teams.roster import is_account_of
+from dynafs.errors import DynafsError, KeyExists, NotFound, RequestInvalid, Unauthorized
+from dynafs.local.ports import Clock
+from dynafs.objects.catalog.access_keys import AccessKeys
+from dynafs.objects.catalog.effective_keys import EffectiveKeys
+from dynafs.objects.catalog.key_records import KeyRecords
+
+
+class AccountTerms(NamedTuple):
+    """What the holder of a service account decides about it. None leaves a field as it is.
+
+    policy: narrows the parent's permissions; empty for all of them.
+    from_minio: whether `policy` has MinIO's meaning.
+    """
+
+    name: str | None = None
+    description: str | None = None
+    expires_unix_ms: int | None = None
+    is_disabled: bool | None = None
+    secret: str | None = None
+    policy: str | None = None
+    from_minio: bool = False
+
+    def applied_to(self, account: AccessKey) -> AccessKey:
+        """Return an account with these terms, except for the secret. Raises PolicyInvalid."""
+        given = {name: getattr(self, name) for name in ("name", "description", "expires_unix_ms", "is_disabled")}
+        account = replace(account, **{name: value for name, value in given.items() if value is not None})
+        return account if self.policy is None else account.with_policy(self.policy, from_minio=self.from_minio)
+
+
+class Accounts:
+    """Serves users and operators alike.
+
+    Each method that takes a caller, which is the effective key of a request, confirms it at a quorum and raises
+    Unauthorized or Forbidden. For a user, the accounts of others do not exist. All raise what `KeyChanges` raises.
+    """
+
+    def __init__(self, keys: AccessKeys, effective: EffectiveKeys, records: KeyRecords, clock: Clock) -> None:
+        self._keys = keys
+        self._effective = effective
+        self._records = records
+        self._clock = clock
+        #: by parent, so that the requests of a crowd do not keep overtaking each other
+        self._turns = WeakValueDictionary[str, asyncio.Lock]()
+
+    async def authorize(self, caller: AccessKey, chore: Chore, user_id: str) -> AccessKey:
+        """Return a caller as it is now, if it may do a chore for a user."""
+        check_authority(caller, chore, user_id)  # first, so that a refusal costs no reads
+        caller = await self._effective.confirm(caller)
+        check_authority(caller, chore, user_id)
+        return caller
+
+    async def of(self, caller: AccessKey, parent_id: str) -> list[AccessKey]:
+        """Return the service accounts of a user by id. Raises NotFound."""
+        await self.authorize(caller, Chore.LIST_ACCOUNTS, parent_id)
+        return [] if parent_id == ROOT_KEY.id else await self._records.accounts_of(await self._keys.show(parent_id))
+
+    async def show(self, caller: AccessKey, account_id: str) -> AccessKey:
+        """Return a service account. Raises NotFound."""
+        caller = await self.authorize(caller, Chore.LIST_ACCOUNTS, caller.id)
+        return _checked(caller, account_id, await self._records.read(account_id))
+
+    async def create(
+        self, caller: AccessKey, parent_id: str, terms: AccountTerms, account_id: str = ""
+    ) -> tuple[AccessKey, str]:
+        """Return a new service account and its secret. Raises KeyExists, NotFound, RequestInvalid.
+
+        account_id: by default it is generated, as is the secret.
+        """
+        caller = await self.authorize(caller, Chore.CREATE_ACCOUNT, parent_id)
+        secret = self._keys.new_secret() if terms.secret is None else check_secret(terms.secret)
+        new_id = check_new_id(account_id or self._keys.new_id())
+        account = terms.applied_to(AccessKey(id=new_id, parent=parent_id, created_unix_ms=self._clock.wall_ms()))
+        # The user may have been made again since it was confirmed.
+        meant = None if caller.allows(Right.OPERATE) else caller
+        return await self.add(account, secret, meant), secret
+
+    async def add(self, account: AccessKey, secret: str, meant: AccessKey | None = None) -> AccessKey:
+        """Store a new service account of the key that its `parent` names, for an operator. Raises like `create`.
+
+        meant: the parent must still have the secret of this key.
+        """
+        if account.parent == ROOT_KEY.id:
+            raise RequestInvalid("parent", "http.token has no service accounts; name a key as the parent")
+        account = replace(account, uid=self._clock.random_bytes(UID_SIZE_BYTES))
+        check_record(account)
+        if await self._records.read(account.id):
+            raise KeyExists(account.id)
+        # The list comes first, so that no account is ever missing from it.
+        parent = await self._enlist(account.parent, [account], meant)
+        try:
+            return await self._keys.create(replace(account, parent_uid=parent.uid), secret)
+        except KeyExists:
+            with suppress(DynafsError):
+                await self._relist(parent, account)
+            raise
+
+    async def change(self, caller: AccessKey, account_id: str, terms: AccountTerms) -> AccessKey:
+        """Change a service account, and return it. Raises NotFound, RequestInvalid."""
+        caller = await self.authorize(caller, Chore.CHANGE_ACCOUNT, caller.id)
+
+        def changed(found: AccessKey | None) -> AccessKey:
+            account = terms.applied_to(_checked(caller, account_id, found))
+            if terms.secret is None or self._keys.secret_of(account) == terms.secret:
+                return account
+            return self._keys.with_secret(account, check_secret(terms.secret))
+
+        return _checked(caller, account_id, await self._keys.change(account_id, changed))
+
+    async def remove(self, caller: AccessKey, account_id: str) -> None:
+        """Revoke a service account. Raises NotFound."""
+        caller = await self.authorize(caller, Chore.REMOVE_ACCOUNT, caller.id)
+
+        def check(found: AccessKey | None) -> None:
+            _checked(caller, account_id, found)
+
+        check(await self._records.read(account_id))
+        await self._keys.revoke(account_id, check)
+
+    async def set_own_secret(self, caller: AccessKey, secret: str) -> AccessKey:
+        """Replace the caller's secret, which ends its sessions but not its accounts. Raises RequestInvalid."""
+        if caller.id == ROOT_KEY.id:
+            raise RequestInvalid("id", "this is the setting http.token; change it on each node")
+        caller = await self.authorize(caller, Chore.SET_SECRET, caller.id)
+
+        def changed(found: AccessKey | None) -> AccessKey:
+            if found is not None and self._keys.secret_of(found) == secret:
+                return found
+            # A stolen secret must not override the new one that an operator has just set.
+            return self._keys.with_secret(self._still(caller, found), check_secret(secret))
+
+        key = await self._keys.change(caller.own_id, changed)
+        assert key is not None
+        return key
+
+    async def hand_over(self, former_id: str, parent_id: str) -> None:
+        """Give all service accounts of a key to another one. Raises NotFound."""
+        former = await self._keys.show(former_id)
+        accounts = await self._records.accounts_of(former)
+        if not accounts:
+            return
+        parent = await self._enlist(parent_id, accounts)
+
+        def moved(found: AccessKey | None) -> AccessKey | None:
+            is_theirs = found is not None and is_account_of(found, former)
+            return replace(found, parent=parent.id, parent_uid=parent.uid) if found and is_theirs else None
+
+        for account in accounts:
+            await self._keys.change(account.id, moved)
+
+    async def _enlist(
+        self, parent_id: str, accounts: Collection[AccessKey], meant: AccessKey | None = None
+    ) -> AccessKey:
+        uid = self._clock.random_bytes(UID_SIZE_BYTES)
+
+        def listed(parent: AccessKey) -> AccessKey:
+            if meant:
+                self._still(meant, parent)
+            if parent.parent:
+                raise RequestInvalid("parent", f"{parent_id} is a service account itself; name {parent.parent}")
+            return replace(parent, uid=parent.uid or uid, accounts=parent.accounts | {a.id: a.uid for a in accounts})
+
+        return await self._change_parent(parent_id, listed)
+
+    async def _relist(self, parent: AccessKey, refused: AccessKey) -> None:
+        """Correct the entry of an account whose id was taken meanwhile, perhaps by another one of the same parent."""
+        other = await self._records.read(refused.id)
+        if other and is_account_of(other, parent):
+            await self._enlist(parent.id, [other], parent)
+        else:
+            await self._change_parent(parent.id, lambda key: without_accounts(key, {refused.id: refused.uid}))
+
+    async def _change_parent(self, parent_id: str, change: Callable[[AccessKey], AccessKey]) -> AccessKey:
+        async with self._turns.setdefault(parent_id, asyncio.Lock()):
+            parent = await self._keys.change(parent_id, lambda found: found and change(found))
+        if parent is None:
+            raise NotFound("key", parent_id)
+        return parent
+
+    def _still(self, caller: AccessKey, found: AccessKey | None) -> AccessKey:
+        if found is None or self._keys.secret_of(found) != self._keys.secret_of(caller):
+            raise Unauthorized("the key was revoked, or has a new secret", is_wrong=True)
+        return found
+
+
+def _checked(caller: AccessKey, account_id: str, found: AccessKey | None) -> AccessKey:
+    """Return a record if it is a service account that the caller may know. Raises NotFound."""
+    if found is None or not found.parent or not (caller.allows(Right.OPERATE) or is_account_of(found, caller)):
+        raise NotFound("service account", account_id)
+    return found

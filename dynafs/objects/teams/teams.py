@@ -1,0 +1,169 @@
+"""Groups and named policies."""
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.core.access import AccessKey
+from dynafs.core.access.minio.user_policies import parse_user_policy
+from dynafs.core.access.policy import parse_policy
+from dynafs.core.access.teams.records import (
+    BUILT_IN,
+    UID_SIZE_BYTES,
+    check_record,
+    group_id,
+    kind_of,
+    name_of,
+    policy_id,
+)
+from dynafs.core.access.teams.roster import Roster
+from dynafs.errors import NotFound, Overloaded, QuorumError, RequestInvalid
+from dynafs.local.ports import Clock
+from dynafs.objects.catalog.key_changes import KeyChanges
+from dynafs.objects.catalog.key_records import RECORDS_AT_ONCE, KeyRecords, missing
+
+
+class Attachments(NamedTuple):
+    """The names of the policies that a call has really attached and detached."""
+
+    attached: list[str]
+    detached: list[str]
+
+
+class Teams:
+    """Changes groups, named policies and what refers to them. Methods raise NotFound and what `KeyChanges` raises.
+
+    A *holder* is a key or a group, given by the id of its record.
+    """
+
+    def __init__(self, records: KeyRecords, changes: KeyChanges, clock: Clock) -> None:
+        self._records = records
+        self._changes = changes
+        self._clock = clock
+
+    async def roster(self, prefix: str = "") -> Roster:
+        """Return all keys, groups and named policies, or those whose id has a prefix."""
+        return Roster(await self._records.all(prefix))
+
+    async def references(self, ids: Iterable[str]) -> dict[str, bytes]:
+        """Return {name: uid} for some groups or some policies, as `AccessKey.groups` and `attached` have them."""
+        wanted = sorted(set(ids))
+        found = {one.id: one.uid for one in await self._records.read_many(wanted)}
+        for record_id in wanted:
+            if record_id not in found:
+                raise missing(record_id)
+        return {name_of(one): found[one] for one in wanted}
+
+    async def put_policy(self, name: str, document: str, *, from_minio: bool | None = None) -> AccessKey:
+        """Create or replace a named policy. Raises PolicyInvalid.
+
+        from_minio: whether it has MinIO's meaning. By default it keeps its meaning, and a new one has Amazon's.
+        """
+        new = self._new(policy_id(name))
+
+        def put(found: AccessKey | None) -> AccessKey | None:
+            found = found or new
+            is_minio = found.from_minio if from_minio is None else from_minio
+            text = (parse_user_policy if is_minio else parse_policy)(document).text
+            changed = replace(found, policy=text, from_minio=is_minio)
+            return found if changed == found else replace(changed, changed_unix_ms=new.created_unix_ms)
+
+        policy = await self._changes.change(new.id, put)
+        assert policy is not None
+        return policy
+
+    async def remove_policy(self, name: str) -> None:
+        """Remove a named policy. Raises PolicyInUse."""
+        if policy_id(name) in BUILT_IN:
+            raise RequestInvalid("policy", f"{name} is built in; it can be replaced, but not removed")
+        await self._changes.remove_policy(policy_id(name))
+
+    async def make_group(self, name: str, *, from_minio: bool = False) -> AccessKey:
+        """Return a group, which is created unless it exists."""
+        new = replace(self._new(group_id(name)), from_minio=from_minio)
+        group = await self._changes.change(new.id, lambda found: found or new)
+        assert group is not None
+        return group
+
+    async def remove_group(self, name: str) -> None:
+        """Remove a group, which ends all its memberships at once."""
+        group = await self._changes.remove(group_id(name))
+
+        def left(key: AccessKey | None) -> AccessKey | None:
+            return _without_group(key, name) if key and key.groups.get(name) == group.uid else None
+
+        # The references mean nothing now, but count against the limit, and make their keys need a quorum.
+        with suppress(QuorumError, Overloaded):
+            members = (await self.roster()).below(group)
+            await gather_bounded((self._changes.change(one.id, left) for one in members), RECORDS_AT_ONCE)
+
+    async def add_members(self, name: str, key_ids: Collection[str], *, makes_for_minio: bool = False) -> None:
+        """Add keys to a group. If one of them is missing or cannot be a member, nothing changes.
+
+        makes_for_minio: whether a missing group is created, as MinIO's admin API does it.
+        """
+        keys = await gather_bounded(map(self._records.require, key_ids), RECORDS_AT_ONCE)
+        for key in keys:
+            check_record(replace(key, groups=key.groups | {name: b""}))
+        if makes_for_minio:
+            await self.make_group(name, from_minio=True)
+        group = await self.references([group_id(name)])
+        await self._update_all(key_ids, lambda key: replace(key, groups=key.groups | group))
+
+    async def remove_members(self, name: str, key_ids: Collection[str]) -> None:
+        """Take keys out of a group. If one of them is missing, nothing changes."""
+        await gather_bounded(map(self._records.require, [group_id(name), *key_ids]), RECORDS_AT_ONCE)
+        await self._update_all(key_ids, lambda key: _without_group(key, name))
+
+    async def change_policies(
+        self, holder_id: str, *, attach: Iterable[str] = (), detach: Iterable[str] = (), detaches_others: bool = False
+    ) -> Attachments:
+        """Attach and detach named policies in one step.
+
+        detaches_others: whether the holder keeps only those in `attach`.
+        """
+        wanted = await self.references(map(policy_id, attach))
+        unwanted = set(detach)
+        before: list[Mapping[str, bytes]] = []
+
+        def changed(holder: AccessKey) -> AccessKey:
+            before.append(holder.attached)
+            kept = {} if detaches_others else {one: uid for one, uid in holder.attached.items() if one not in unwanted}
+            return replace(holder, attached=kept | wanted)
+
+        after = (await self.update(holder_id, changed)).attached
+        attached = [one for one in wanted if before[0].get(one) != after[one]]
+        return Attachments(attached, sorted(before[0].keys() - after.keys()))
+
+    async def set_disabled(self, holder_id: str, *, is_disabled: bool) -> AccessKey:
+        """Disable or enable a key or a group."""
+        return await self.update(holder_id, lambda holder: replace(holder, is_disabled=is_disabled))
+
+    async def update(self, holder_id: str, change: Callable[[AccessKey], AccessKey]) -> AccessKey:
+        """Replace a key or a group by what `change` returns for it, and return that."""
+        assert kind_of(holder_id) != "policy"
+        changed = await self._changes.change(holder_id, lambda found: found and change(found))
+        if changed is None:
+            raise missing(holder_id)
+        return changed
+
+    async def _update_all(self, key_ids: Collection[str], change: Callable[[AccessKey], AccessKey]) -> None:
+        async def update(key_id: str) -> None:
+            try:
+                await self.update(key_id, change)
+            except NotFound as error:
+                if error.evidence["what"] != "key":  # a key that is revoked meanwhile is in no group anyway
+                    raise
+
+        await gather_bounded(map(update, dict.fromkeys(key_ids)), RECORDS_AT_ONCE)
+
+    def _new(self, record_id: str) -> AccessKey:
+        uid = self._clock.random_bytes(UID_SIZE_BYTES)
+        return AccessKey(id=record_id, uid=uid, created_unix_ms=self._clock.wall_ms())
+
+
+def _without_group(key: AccessKey, name: str) -> AccessKey:
+    return replace(key, groups={one: uid for one, uid in key.groups.items() if one != name})
