@@ -1,7 +1,7 @@
 """A spec: buckets and access keys as they should be, and how a cluster differs from it."""
 
 from datetime import datetime
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Final, Literal
 
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
@@ -26,6 +26,10 @@ from dynafs.core.files.website import Website
 SPEC_SIZE_BYTES_MAX = 8 << 20
 #: The path to a value, such as ("buckets", "photos", "cors", 0).
 Place = tuple[str | Count, ...]
+#: Whose meaning a policy or a group has.
+Meaning = Literal["amazon", "minio"]
+#: The `format` from which a spec knows groups, named policies and service accounts.
+TEAMS_FORMAT: Final = 6
 
 
 class BucketSpec(NewBucket, frozen=True, kw_only=True):
@@ -78,6 +82,10 @@ class KeySpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     expires: null if the key never expires.
     secret: required for a new key.
     policy, username: as in `Key`.
+    policies: the named policies that are attached to it. Its groups name it among their `members`.
+    self_service: whether it may change its own secret, and manage its own service accounts.
+    parent: the key whose service account it is. It cannot be changed.
+    policy_rules: the meaning of a service account's `policy`.
     """
 
     name: KeyName | UnsetType = UNSET
@@ -87,6 +95,37 @@ class KeySpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     secret: Secret | UnsetType = UNSET
     username: KeyId | Literal[""] | UnsetType = UNSET
     policy: str | UnsetType = UNSET
+    policies: tuple[str, ...] | UnsetType = UNSET
+    disabled: bool | UnsetType = UNSET
+    self_service: bool | UnsetType = UNSET
+    parent: KeyId | UnsetType = UNSET
+    description: str | UnsetType = UNSET
+    policy_rules: Meaning | UnsetType = UNSET
+
+
+class PolicySpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A named policy in a spec. Omitted fields stay as they are, even when pruning.
+
+    policy: its JSON text, which a new one needs.
+    rules: its meaning. A new one has Amazon's by default.
+    """
+
+    policy: str | UnsetType = UNSET
+    rules: Meaning | UnsetType = UNSET
+
+
+class GroupSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A group in a spec. Omitted fields stay as they are.
+
+    members: the ids of all its keys.
+    policies: the named policies that are attached to it.
+    rules: with "minio", disabling the group suspends its members. Otherwise it only stops allowing.
+    """
+
+    members: tuple[KeyId, ...] | UnsetType = UNSET
+    policies: tuple[str, ...] | UnsetType = UNSET
+    disabled: bool | UnsetType = UNSET
+    rules: Meaning | UnsetType = UNSET
 
 
 class ClusterSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -104,7 +143,8 @@ class Spec(Result, frozen=True, forbid_unknown_fields=True):
     """The desired buckets by name, and access keys by id.
 
     format: with 2, omitting something that release 0.2.0 did not have can remove it too. This concerns providers,
-        roles, targets, notification rules, and lifecycle rules that filter by tag or size.
+        roles, targets, notification rules, and lifecycle rules that filter by tag or size. With 6, this also holds
+        for groups, named policies, service accounts, and what keys have of them.
     """
 
     buckets: dict[BucketName, BucketSpec] = {}
@@ -112,8 +152,10 @@ class Spec(Result, frozen=True, forbid_unknown_fields=True):
     providers: dict[str, ProviderSpec] | UnsetType = UNSET
     roles: dict[KeyId, RoleSpec] | UnsetType = UNSET
     targets: dict[str, TargetSpec] | UnsetType = UNSET
-    format: Literal[2] | UnsetType = UNSET
+    format: Literal[2, 6] | UnsetType = UNSET
     cluster: ClusterSpec | UnsetType = UNSET
+    policies: dict[str, PolicySpec] | UnsetType = UNSET
+    groups: dict[str, GroupSpec] | UnsetType = UNSET
 
 
 class SpecChange(Result, frozen=True):
