@@ -13,7 +13,7 @@ count only once they match their ETag (`contents`).
     xl_meta     one drive's versions of an object
     shards      the stored bytes, from erasure-coded shards; with `reed_solomon` and `highway_hash`
     s2          decompression
-    settings    the settings of buckets, users and the server; with `sealing`
+    settings    the settings of buckets, users and the server
     plain_walk  the files and versions once more, by code that decides nothing, to check all the above
     first_choice  what release 1.1.0 has seen in a volume
 

@@ -8,9 +8,9 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from dynafs.core.access.minio.sealing import derive_key, looks_sealed, unseal
 from dynafs.from_minio.volume.first_choice import FirstVolume
 from dynafs.from_minio.volume.model import Unreadable
-from dynafs.from_minio.volume.sealing import derive_key, looks_sealed, unseal
 from dynafs.from_minio.volume.volume import HEADER_SIZE_BYTES, Volume
 
 _TIME = struct.Struct(">qi")

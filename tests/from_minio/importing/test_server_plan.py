@@ -7,10 +7,10 @@ import time
 import msgspec
 import pytest
 
+from dynafs.core.access.minio.sealing import derive_key, seal
 from dynafs.from_minio.importing.report import Report
 from dynafs.from_minio.importing.server_plan import Root, ServerPlan, ServerRecord, is_slow_to_open, stored_origins
 from dynafs.from_minio.volume import Volume
-from dynafs.from_minio.volume.sealing import derive_key, seal
 from tests.support.minio_config import READ, account, attached, group, policy, sealed, settings, user, volume_with
 
 pytestmark = pytest.mark.everyday

@@ -7,7 +7,7 @@ import pytest
 from minio import crypto
 from urllib3 import HTTPResponse
 
-from dynafs.from_minio.volume.sealing import derive_key, seal, unseal
+from dynafs.core.access.minio.sealing import derive_key, seal, unseal
 
 pytestmark = pytest.mark.everyday
 PASSWORD = "pässword"
