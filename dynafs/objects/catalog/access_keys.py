@@ -150,6 +150,8 @@ class AccessKeys:
 
     async def show(self, key_id: str) -> AccessKey:
         """Read a key at a quorum, past the cache. Raises NotFound, ReadQuorumLost."""
+        if kind_of(key_id) != "key":
+            raise NotFound("key", key_id)
         return await self._records.require(key_id)
 
     async def all(self) -> list[AccessKey]:

@@ -10,6 +10,7 @@ policy, and then this is done for each key below that record.
 Two rules span several records: that one, and that an attached policy is not removed. Both hold because each side
 writes first and looks at the other afterwards. Whoever changes the upper record marks it, and then lists the
 references to it. Whoever adds a reference stores it, and then looks for a mark. At least one of them sees the other.
+A reference that fails this second look is taken back, since a retry that found it stored would look no further.
 """
 
 from collections.abc import Callable
@@ -19,10 +20,17 @@ from msgspec.structs import replace
 
 from dynafs.cluster.jobs.tasks import gather_bounded
 from dynafs.core.access import AccessKey
-from dynafs.core.access.teams.records import check_record, kind_of, name_of, references_of, uses_teams
+from dynafs.core.access.teams.records import (
+    check_record,
+    kind_of,
+    name_of,
+    references_of,
+    uses_teams,
+    without_references,
+)
 from dynafs.core.access.teams.roster import Roster
 from dynafs.core.wire import features
-from dynafs.errors import NotFound, OutcomeUnknown, Overloaded, PolicyInUse, PreconditionFailed
+from dynafs.errors import DynafsError, NotFound, OutcomeUnknown, Overloaded, PolicyInUse, PreconditionFailed
 from dynafs.objects.catalog.key_records import RECORDS_AT_ONCE, KeyRecords, missing
 from dynafs.objects.catalog.policy_support import PolicySupport
 
@@ -53,7 +61,7 @@ class KeyChanges:
         removed while the record gets it.
         """
         announced = None
-        replaced: list[AccessKey | None] = []
+        attempt: tuple[AccessKey | None, AccessKey, bool] | None = None
         for _ in range(ATTEMPTS_MAX):
             latest = await self._records.latest(record_id)
             found = latest.record
@@ -67,14 +75,15 @@ class KeyChanges:
             if found and not is_announced and await self._gets_first_deny(found, changed):
                 announced = await self._announce_deny(found)
                 continue
-            replaced.append(found)
+            attempt = found, changed, is_announced
             with suppress(*_OVERTAKEN):
                 await self._records.write(changed, latest)
                 break
         else:
             raise _crowded(record_id)
-        if replaced and changed:
-            await self._confirm_references(replaced[0], changed, is_announced=announced is not None)
+        if attempt and changed:  # also one whose outcome was unknown, and which the next read has found stored
+            before, after, is_announced = attempt
+            await self._confirm_references(before, after, is_announced=is_announced)
         return changed
 
     async def remove(self, record_id: str, check: Callable[[AccessKey], None] | None = None) -> AccessKey:
@@ -166,12 +175,17 @@ class KeyChanges:
     async def _confirm_references(self, found: AccessKey | None, changed: AccessKey, *, is_announced: bool) -> None:
         """Look for what has happened to the targets of new references while those were being stored."""
         added = {} if changed.parent else _added(found, changed)
-        for record_id, uid in added.items():
-            target = await self.change(record_id, _kept)
-            if target is None or target.uid != uid:
-                raise missing(record_id)
-        if added and found and not is_announced and await self._gets_first_deny(found, changed):
-            await self._announce_deny(changed)
+        try:
+            for record_id, uid in added.items():
+                target = await self.change(record_id, _kept)
+                if target is None or target.uid != uid:
+                    raise missing(record_id)
+            if added and found and not is_announced and await self._gets_first_deny(found, changed):
+                await self._announce_deny(changed)
+        except DynafsError:
+            with suppress(DynafsError):
+                await self.change(changed.id, lambda record: record and without_references(record, added))
+            raise
 
 
 def _added(found: AccessKey | None, changed: AccessKey) -> dict[str, bytes]:

@@ -18,6 +18,7 @@ from dynafs.core.access.teams.records import (
     kind_of,
     name_of,
     policy_id,
+    without_references,
 )
 from dynafs.core.access.teams.roster import Roster
 from dynafs.errors import NotFound, Overloaded, QuorumError, RequestInvalid
@@ -93,7 +94,7 @@ class Teams:
         group = await self._changes.remove(group_id(name))
 
         def left(key: AccessKey | None) -> AccessKey | None:
-            return _without_group(key, name) if key and key.groups.get(name) == group.uid else None
+            return key and without_references(key, {group.id: group.uid})
 
         # The references mean nothing now, but count against the limit, and make their keys need a quorum.
         with suppress(QuorumError, Overloaded):
@@ -144,7 +145,8 @@ class Teams:
 
     async def update(self, holder_id: str, change: Callable[[AccessKey], AccessKey]) -> AccessKey:
         """Replace a key or a group by what `change` returns for it, and return that."""
-        assert kind_of(holder_id) != "policy"
+        if kind_of(holder_id) == "policy":
+            raise NotFound("key", holder_id)
         changed = await self._changes.change(holder_id, lambda found: found and change(found))
         if changed is None:
             raise missing(holder_id)

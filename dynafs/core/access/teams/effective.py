@@ -70,11 +70,11 @@ def _origins(key: AccessKey, roster: Roster) -> Iterator[Origin]:
 
 def _cluster_rights(key: AccessKey, origins: tuple[Origin, ...]) -> tuple[tuple[ClusterRight, ...], str]:
     """Return a key's permissions on the cluster, and the policy that has decided them, if one has."""
-    rules = {one.subject: _labelled(one).admin for one in origins}
-    for subject, admin in rules.items():
+    rules = [(one.subject, _labelled(one).admin) for one in origins]
+    for subject, admin in rules:
         if admin.denies:
             return (), f"{subject} denies an admin action, which takes all permissions on the cluster"
-    for subject, admin in rules.items():
+    for subject, admin in rules:
         if admin.allows_all:
             return key.with_rights(("operate",)).rights, f"{subject} allows admin:*"
     return key.rights, ""

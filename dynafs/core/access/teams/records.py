@@ -87,6 +87,13 @@ def without_accounts(parent: AccessKey, gone: Mapping[str, bytes]) -> AccessKey:
     return replace(parent, accounts={one: uid for one, uid in parent.accounts.items() if gone.get(one) != uid})
 
 
+def without_references(record: AccessKey, gone: Mapping[str, bytes]) -> AccessKey:
+    """Return a record without some of its groups and named policies, given as {id: uid}."""
+    groups = {name: uid for name, uid in record.groups.items() if gone.get(GROUP_PREFIX + name) != uid}
+    attached = {name: uid for name, uid in record.attached.items() if gone.get(POLICY_PREFIX + name) != uid}
+    return replace(record, groups=groups, attached=attached)
+
+
 def uses_teams(record: AccessKey) -> bool:
     """Return whether a node without teams would misread a record."""
     return bool(record.uid or record.is_disabled or record.self_service or record.from_minio or references_of(record))
@@ -95,18 +102,15 @@ def uses_teams(record: AccessKey) -> bool:
 def check_record(record: AccessKey) -> None:
     """Raise RequestInvalid if a record has something that its kind cannot have, or too much of it."""
     name = name_of(record.id)
-    is_in_team = bool(record.groups or record.attached or record.accounts or record.self_service)
+    kind = kind_of(record.id)
+    if kind != "key" and (_has_fields_of_key(record) or (record.policy if kind == "group" else record.attached)):
+        raise RequestInvalid("id", f"{name} is a {kind}, and not a key")
     if (record.is_anonymous or record.trust or record.provider) and uses_teams(record):
         raise RequestInvalid("id", f"{name} is no user; it has only its own grants and policy, and cannot be disabled")
-    if record.from_minio and not record.parent and kind_of(record.id) == "key":
+    if record.from_minio and not record.parent and kind == "key":
         raise RequestInvalid("policy", "only named policies and those of service accounts can have MinIO's meaning")
     if record.parent:
-        if is_in_team or record.grants or record.rights or record.username:
-            advice = f"give them to {record.parent}, and narrow the account by a policy"
-            raise RequestInvalid("id", f"{name} is a service account, which has no permissions of its own; {advice}")
-        # A start takes the key of this name for the administrator.
-        if record.name == FIRST_KEY_NAME or len(record.name) > NAME_SIZE_MAX:
-            raise RequestInvalid("name", f"use at most {NAME_SIZE_MAX} characters, and not {FIRST_KEY_NAME!r}")
+        _check_account(record)
     for field, size, size_max, unit in (
         ("groups", len(record.groups), GROUPS_MAX, "groups"),
         ("policies", len(record.attached), ATTACHED_MAX, "named policies"),
@@ -115,3 +119,23 @@ def check_record(record: AccessKey) -> None:
     ):
         if size > size_max:
             raise RequestInvalid(field, f"{name} can have at most {size_max} {unit}")
+
+
+def _has_fields_of_key(record: AccessKey) -> bool:
+    return bool(record.sealed_secret or record.parent or _has_fields_of_user(record))
+
+
+def _has_fields_of_user(record: AccessKey) -> bool:
+    return any((record.grants, record.rights, record.username, record.groups, record.accounts, record.self_service))
+
+
+def _check_account(account: AccessKey) -> None:
+    if account.attached or _has_fields_of_user(account):
+        advice = f"give them to {account.parent}, and narrow the account by a policy"
+        raise RequestInvalid("id", f"{account.id} is a service account, which has no permissions of its own; {advice}")
+    # A start takes the key of this name for the administrator.
+    if account.name == FIRST_KEY_NAME or len(account.name) > NAME_SIZE_MAX:
+        raise RequestInvalid("name", f"use at most {NAME_SIZE_MAX} characters, and not {FIRST_KEY_NAME!r}")
+    # A negative time never comes, and would take the place of the parent's expiry as the earlier one.
+    if account.expires_unix_ms < 0:
+        raise RequestInvalid("expires_unix_ms", "use a time after 1970, or 0 for never")

@@ -68,4 +68,4 @@ class Roster:
 
 def is_account_of(account: AccessKey, parent: AccessKey) -> bool:
     """Return whether a key is a service account of this very key, and not of an earlier one with its id."""
-    return (account.parent, account.parent_uid) == (parent.id, parent.uid)
+    return bool(parent.uid) and (account.parent, account.parent_uid) == (parent.id, parent.uid)
