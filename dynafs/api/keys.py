@@ -12,6 +12,7 @@ from dynafs.core.access.key import GRANTS_MAX, ID_PATTERN, NAME_SIZE_MAX, SECRET
 from dynafs.core.access.provider import Trust
 from dynafs.core.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, BucketRight, ClusterRight
 from dynafs.core.access.signed_url import LIFETIME_S_MAX
+from dynafs.core.access.teams.records import ATTACHED_MAX, GROUPS_MAX, TEAM_NAME_SIZE_MAX
 
 KeyId = Annotated[str, Meta(extra_json_schema={"pattern": f"^{ID_PATTERN.pattern}$"})]
 #: A bucket, BUCKET/FOLDER, or the beginning of bucket names followed by "*".
@@ -21,6 +22,9 @@ Scope = Annotated[
 Secret = Annotated[str, Meta(extra_json_schema={"pattern": f"^{SECRET_PATTERN.pattern}$"})]
 KeyName = Annotated[str, Meta(max_length=NAME_SIZE_MAX)]
 Grants = Annotated[dict[Scope, tuple[BucketRight, ...]], Meta(max_length=GRANTS_MAX)]
+#: Of a group or a named policy.
+TeamName = Annotated[str, Meta(extra_json_schema={"minLength": 1, "maxLength": TEAM_NAME_SIZE_MAX})]
+PolicyNames = Annotated[tuple[TeamName, ...], Meta(max_length=ATTACHED_MAX)]
 
 
 class Key(Result, frozen=True):
@@ -34,11 +38,15 @@ class Key(Result, frozen=True):
     policy: its policy as JSON text, or empty if it has none.
     username: its name in policies, or empty if that is its id.
     trust: present if it is a role.
-    warnings: present if a role admits other users than it seems to.
+    warnings: present if a role admits other users than it seems to, or a service account has lost its parent.
     notes: likely mistakes, such as a grant for a missing bucket. They are reported when the key is created, shown alone
         or given a permission.
     owned_buckets: the buckets that a key with this id has created, and in which it is admin. They are reported when the
         key is created or shown alone.
+    self_service: whether it may replace its own secret, and manage its own service accounts.
+    policies: the named policies that are attached to the key itself.
+    parent: set if it is a service account. Its `policy` then narrows the parent's permissions.
+    accounts: the ids of its service accounts. They are reported when the key is shown alone.
     """
 
     id: str
@@ -55,6 +63,13 @@ class Key(Result, frozen=True):
     warnings: tuple[str, ...] | UnsetType = UNSET
     notes: tuple[str, ...] | UnsetType = UNSET
     owned_buckets: tuple[str, ...] | UnsetType = UNSET
+    is_disabled: bool = False
+    self_service: bool = False
+    groups: tuple[str, ...] = ()
+    policies: tuple[str, ...] = ()
+    parent: str = ""
+    description: str = ""
+    accounts: tuple[str, ...] | UnsetType = UNSET
 
 
 class KeyUses(msgspec.Struct, frozen=True):
@@ -86,6 +101,9 @@ class NewKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, forb
     rights: tuple[ClusterRight, ...] = ()
     policy: str = ""
     username: KeyId | Literal[""] = ""
+    groups: Annotated[tuple[TeamName, ...], Meta(max_length=GROUPS_MAX)] = ()
+    policies: PolicyNames = ()
+    self_service: bool = False
 
 
 class KeySecret(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -175,6 +193,7 @@ class Session(Result, frozen=True):
     endpoints: null for a caller that has yet to log in.
     has_bucket: whether that bucket exists. It is absent if the caller has no permission in the bucket, or the node
         cannot tell now.
+    parent, self_service: as in `Key`.
     """
 
     id: str
@@ -188,6 +207,8 @@ class Session(Result, frozen=True):
     full_bucket_rights: tuple[BucketRight, ...] | UnsetType = UNSET
     endpoints: Endpoints | None = None
     has_bucket: bool | UnsetType = UNSET
+    parent: str = ""
+    self_service: bool = False
 
 
 class UrlToSign(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

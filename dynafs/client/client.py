@@ -33,6 +33,7 @@ from dynafs.client.requests.retries import attempt, with_retries
 from dynafs.client.requests.urls import quoted, quoted_name
 from dynafs.client.restores import RestoreCalls
 from dynafs.client.source import LocalSource, can_reopen, open_source
+from dynafs.client.teams import TeamCalls
 from dynafs.client.terms import write_terms
 from dynafs.client.trace import TraceCalls
 from dynafs.client.uploads import UploadCalls
@@ -58,6 +59,7 @@ class DynafsClient(
     OperatorCalls,
     KeyCalls,
     PolicyCalls,
+    TeamCalls,
     ProviderCalls,
     InspectionCalls,
     NotificationCalls,

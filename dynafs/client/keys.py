@@ -29,6 +29,9 @@ class KeyCalls(Connection):
         key_id: str | None = None,
         policy: str = "",
         secret: str | None = None,
+        groups: Sequence[str] = (),
+        policies: Sequence[str] = (),
+        self_service: bool = False,
     ) -> MadeKey:
         """Create an access key. Only this response contains its secret.
 
@@ -39,6 +42,8 @@ class KeyCalls(Connection):
         expires_unix_ms: when the key expires, or 0 for never.
         key_id, secret: the credentials to use. Each is generated at random if it is None.
         policy: the key's policy as JSON text.
+        groups, policies: the names of its groups and of its named policies.
+        self_service: whether it may replace its own secret, and manage its own service accounts.
         """
         wanted = NewKey(
             name=name,
@@ -48,6 +53,9 @@ class KeyCalls(Connection):
             id=key_id,
             secret=secret,
             policy=policy,
+            groups=tuple(groups),
+            policies=tuple(policies),
+            self_service=self_service,
         )
         return await self.json("POST", "/v1/keys", MadeKey, statuses=(201,), data=encoded(wanted))
 
@@ -71,6 +79,14 @@ class KeyCalls(Connection):
         """Set when a key expires, and return the key. With 0, it never expires."""
         return await self.json("POST", f"{key_path(key_id)}/expire", Key, data=encoded(KeyExpiry(expires_unix_ms)))
 
+    async def set_key_disabled(self, key_id: str, *, is_disabled: bool) -> Key:
+        """Disable or enable a key, and with it its service accounts. Return the key."""
+        return await self.json("POST", f"{key_path(key_id)}/{'disable' if is_disabled else 'enable'}", Key)
+
+    async def set_self_service(self, key_id: str, *, is_allowed: bool) -> Key:
+        """Set whether a key may replace its own secret and manage its own service accounts. Return the key."""
+        return await self.json("PUT" if is_allowed else "DELETE", f"{key_path(key_id)}/self-service", Key)
+
     async def reissue_key(self, key_id: str, secret: str | None = None) -> MadeKey:
         """Give an unreadable key a secret again: the one that its clients have, or a new one."""
         return await self.json("POST", f"{key_path(key_id)}/reissue", MadeKey, data=encoded(KeySecret(secret)))
@@ -83,7 +99,7 @@ class KeyCalls(Connection):
         return await self.json("POST", f"{key_path(key_id)}/secret", MadeKey, data=encoded(KeySecret(secret)))
 
     async def revoke_key(self, key_id: str) -> None:
-        """End a key permanently. Every node rejects it within seconds."""
+        """End a key and its service accounts permanently. Every node rejects them within seconds."""
         async with self.request("DELETE", key_path(key_id), statuses=(204,)):
             return
 

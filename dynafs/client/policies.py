@@ -31,7 +31,7 @@ class PolicyCalls(Connection):
 
     async def set_bucket_policy(self, bucket: str, policy: PolicyDocument) -> None:
         """Replace a bucket's policy."""
-        await self.json("PUT", _of_bucket(bucket), PolicyText, data=encoded(PolicyText(_text(policy))))
+        await self.json("PUT", _of_bucket(bucket), PolicyText, data=encoded(PolicyText(policy_text(policy))))
 
     async def remove_bucket_policy(self, bucket: str) -> None:
         """Remove a bucket's policy, if it has one."""
@@ -44,7 +44,7 @@ class PolicyCalls(Connection):
 
     async def set_key_policy(self, key_id: str, policy: PolicyDocument) -> None:
         """Replace a key's policy. Its grants stay."""
-        await self.json("PUT", f"{key_path(key_id)}/policy", PolicyText, data=encoded(PolicyText(_text(policy))))
+        await self.json("PUT", f"{key_path(key_id)}/policy", PolicyText, data=encoded(PolicyText(policy_text(policy))))
 
     async def remove_key_policy(self, key_id: str) -> None:
         """Remove a key's policy, if it has one. Its grants stay."""
@@ -56,7 +56,7 @@ class PolicyCalls(Connection):
 
         bucket: the bucket that the policy is for, or empty for a key's policy.
         """
-        draft = PolicyDraft(_text(policy), bucket)
+        draft = PolicyDraft(policy_text(policy), bucket)
         return (await self.json("POST", "/v1/policies/validate", PolicyProblems, data=encoded(draft))).problems
 
     async def check_key(
@@ -82,5 +82,6 @@ def _of_bucket(bucket: str) -> str:
     return f"/v1/buckets/{quoted(bucket, 'bucket')}/policy"
 
 
-def _text(policy: PolicyDocument) -> str:
+def policy_text(policy: PolicyDocument) -> str:
+    """Return a policy as JSON text."""
     return policy if isinstance(policy, str) else encoded(dict(policy)).decode()

@@ -14,7 +14,7 @@ from msgspec import UNSET, UnsetType
 
 from dynafs import __version__
 from dynafs.api.errors import ErrorBody
-from dynafs.api.keys import KeyId
+from dynafs.api.keys import KeyId, TeamName
 from dynafs.api.oidc import ProviderName
 from dynafs.api.outcomes import RequestKeyText
 from dynafs.api.scalars import BucketName, ChunkId, FilePath, NodeName
@@ -31,6 +31,8 @@ PATH_PARAMETERS: Mapping[str, tuple[Any, str]] = {
     "path": (FilePath, "name of the object in its bucket, up to 1024 bytes of UTF-8; may contain '/'"),
     "id": (ChunkId, "id of the chunk"),
     "key": (KeyId, "id of the access key"),
+    "group": (TeamName, "name of the group"),
+    "policy": (TeamName, "name of the policy"),
     "provider": (ProviderName, "name of the OpenID Connect provider"),
     "request_key": (RequestKeyText, "Idempotency-Key of the write"),
     "upload": (UploadId, "id of the upload"),

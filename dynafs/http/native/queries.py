@@ -240,6 +240,12 @@ class EventsQuery(JobQuery, frozen=True, kw_only=True):
     bucket: WatchedBucket = ""
 
 
+class AccountsQuery(msgspec.Struct, frozen=True):
+    """Whose service accounts to list."""
+
+    parent: Annotated[str, Meta(description="id of their parent; default: the caller")] = ""
+
+
 class SessionQuery(msgspec.Struct, frozen=True):
     """Where rights are of interest."""
 

@@ -66,6 +66,19 @@ from dynafs.api.policies import AccessAnswer, AccessQuestion, PathAccess, Policy
 from dynafs.api.public import PublicClosure, PublicEntries
 from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec, SpecOutcome
 from dynafs.api.tags import FileTags, Tags
+from dynafs.api.teams import (
+    AccountChange,
+    Accounts,
+    AttachmentChange,
+    ChangedAttachments,
+    Group,
+    Groups,
+    MemberChange,
+    NamedPolicies,
+    NamedPolicy,
+    NamedPolicyText,
+    NewAccount,
+)
 from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPage, UploadPart
 from dynafs.api.versions import BucketVersioning, RestoreProgress, RestoreRequest, VersioningChange, VersionPage
 from dynafs.core.access import Action
@@ -100,6 +113,7 @@ from dynafs.http.native.history.versions import VersionRoutes
 from dynafs.http.native.lifecycle import RuleWaitRoutes
 from dynafs.http.native.notifications import NotificationRoutes
 from dynafs.http.native.openapi import DocumentRoutes
+from dynafs.http.native.operating.accounts import AccountRoutes
 from dynafs.http.native.operating.audit import AuditQuery, AuditRoutes
 from dynafs.http.native.operating.clocks import ClockRoutes
 from dynafs.http.native.operating.encryption import EncryptionRoutes
@@ -123,6 +137,7 @@ from dynafs.http.native.operating.sessions import SessionRoutes
 from dynafs.http.native.operating.spec import SpecRoutes
 from dynafs.http.native.operating.status import StatusRoutes
 from dynafs.http.native.operating.targets import TargetRoutes, target_name
+from dynafs.http.native.operating.teams import TeamRoutes, group_name, policy_name
 from dynafs.http.native.operating.trace import TraceRoutes
 from dynafs.http.native.operating.trust import TrustRoutes
 from dynafs.http.native.outcomes import OutcomeRoutes, sent_key
@@ -514,6 +529,12 @@ KEYS = Resource(KeyRoutes, (
     Route("POST", f"{_KEY}/expire", Action.MANAGE_KEYS, KeyRoutes.expire, "Set when an access key ends", Key, 200,
           key_id,
           takes=JsonBody(KeyExpiry, '{"expires_unix_ms": 1798761600000}')),
+    Route("POST", f"{_KEY}/disable", Action.OPERATE, KeyRoutes.disable, "Disable an access key", Key, 200, key_id),
+    Route("POST", f"{_KEY}/enable", Action.MANAGE_KEYS, KeyRoutes.enable, "Enable an access key", Key, 200, key_id),
+    Route("PUT", f"{_KEY}/self-service", Action.MANAGE_KEYS, KeyRoutes.allow_self_service,
+          "Let a key manage its own secret and service accounts", Key, 200, key_id),
+    Route("DELETE", f"{_KEY}/self-service", Action.OPERATE, KeyRoutes.deny_self_service,
+          "Take self-service from a key", Key, 200, key_id),
 ))  # fmt: skip
 
 _BUCKET_POLICY = "/v1/buckets/{bucket}/policy"
@@ -541,6 +562,55 @@ POLICIES = Resource(PolicyRoutes, (
     Route("POST", "/v1/policies/validate", Action.AUTHENTICATED, PolicyRoutes.validate,
           "Validate a policy without storing it", PolicyProblems,
           takes=JsonBody(PolicyDraft, _OF_KEY, size_bytes_max=LARGE), is_inquiry=True),
+))  # fmt: skip
+
+_GROUP = "/v1/groups/{group}"
+_NAMED_POLICY = "/v1/named-policies/{policy}"
+_ATTACHMENTS = JsonBody(AttachmentChange, '{"attach": ["readonly"]}', size_bytes_max=LARGE)
+_TEAMS_REFUSED = {409: ("a node is down or runs an older release", None)}
+TEAMS = Resource(TeamRoutes, (
+    Route("GET", "/v1/groups", Action.OPERATE, TeamRoutes.list_groups, "List groups", Groups),
+    Route("GET", _GROUP, Action.OPERATE, TeamRoutes.show_group, "Show a group", Group, 200, group_name),
+    Route("PUT", _GROUP, Action.MANAGE_KEYS, TeamRoutes.make_group, "Create a group, unless it exists", None, 204,
+          group_name, others=_TEAMS_REFUSED),
+    Route("DELETE", _GROUP, Action.MANAGE_KEYS, TeamRoutes.remove_group, "Delete a group", None, 204, group_name),
+    Route("POST", f"{_GROUP}/disable", Action.MANAGE_KEYS, TeamRoutes.disable_group, "Disable a group", None, 204,
+          group_name),
+    Route("POST", f"{_GROUP}/enable", Action.MANAGE_KEYS, TeamRoutes.enable_group, "Enable a group", None, 204,
+          group_name),
+    Route("POST", f"{_GROUP}/members", Action.MANAGE_KEYS, TeamRoutes.change_members, "Add and remove members", None,
+          204, group_name, takes=JsonBody(MemberChange, '{"add": ["alice"]}', size_bytes_max=LARGE),
+          others=_TEAMS_REFUSED),
+    Route("POST", f"{_GROUP}/policies", Action.MANAGE_KEYS, TeamRoutes.attach_to_group,
+          "Attach and detach a group's policies", ChangedAttachments, 200, group_name, takes=_ATTACHMENTS,
+          others=_TEAMS_REFUSED),
+    Route("POST", f"{_KEY}/policies", Action.MANAGE_KEYS, TeamRoutes.attach_to_key,
+          "Attach and detach a key's named policies", ChangedAttachments, 200, key_id, takes=_ATTACHMENTS,
+          others=_TEAMS_REFUSED),
+    Route("GET", "/v1/named-policies", Action.OPERATE, TeamRoutes.list_policies, "List named policies", NamedPolicies),
+    Route("GET", _NAMED_POLICY, Action.OPERATE, TeamRoutes.show_policy, "Show a named policy", NamedPolicy, 200,
+          policy_name),
+    Route("PUT", _NAMED_POLICY, Action.MANAGE_KEYS, TeamRoutes.put_policy, "Create or replace a named policy", None,
+          204, policy_name, takes=JsonBody(NamedPolicyText, _OF_KEY, size_bytes_max=LARGE), others=_TEAMS_REFUSED),
+    Route("DELETE", _NAMED_POLICY, Action.MANAGE_KEYS, TeamRoutes.remove_policy, "Delete a named policy", None, 204,
+          policy_name, others={409: ("the policy is attached", None)}),
+))  # fmt: skip
+
+_ACCOUNT = "/v1/accounts/{key}"
+ACCOUNTS = Resource(AccountRoutes, (
+    Route("GET", "/v1/accounts", Action.AUTHENTICATED, AccountRoutes.list_all, "List the service accounts of a key",
+          Accounts, query=queries.AccountsQuery),
+    Route("POST", "/v1/accounts", Action.AUTHENTICATED, AccountRoutes.make, "Make a service account", MadeKey, 201,
+          takes=JsonBody(NewAccount, '{"name": "ci"}', size_bytes_max=LARGE), others=_TEAMS_REFUSED),
+    Route("GET", _ACCOUNT, Action.AUTHENTICATED, AccountRoutes.show, "Show a service account", Key, 200, key_id),
+    Route("POST", _ACCOUNT, Action.AUTHENTICATED, AccountRoutes.change, "Change a service account", Key, 200, key_id,
+          takes=JsonBody(AccountChange, '{"is_disabled": true}', size_bytes_max=LARGE)),
+    Route("POST", f"{_ACCOUNT}/secret", Action.AUTHENTICATED, AccountRoutes.set_secret,
+          "Replace the secret of a service account", MadeKey, 200, key_id, takes=JsonBody(KeySecret, "{}")),
+    Route("DELETE", _ACCOUNT, Action.AUTHENTICATED, AccountRoutes.revoke, "Revoke a service account", None, 204,
+          key_id),
+    Route("POST", "/v1/session/secret", Action.AUTHENTICATED, AccountRoutes.set_own_secret,
+          "Replace the caller's own secret", MadeKey, takes=JsonBody(KeySecret, "{}")),
 ))  # fmt: skip
 
 CHECKS = Resource(CheckRoutes, (
@@ -664,7 +734,7 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, DELETES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, STATUS, RING, HEALING, CLOCKS, TRUST,
     RECLAIM, RULE_WAITS,
-    RECOVERY, NODES, AUDIT, JOBS, ENCRYPTION, INTROSPECTION,
+    RECOVERY, NODES, AUDIT, JOBS, ENCRYPTION, INTROSPECTION, TEAMS, ACCOUNTS,
     EVENTS, KEYS, POLICIES, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS,
     TAGS, ACLS, WEBSITE, TRACE, NOTIFICATIONS, TARGETS, OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,
 )  # fmt: skip

@@ -38,7 +38,7 @@ _FIELD_IN_VALUE = re.compile(rf"(?:{_SENSITIVE}|key|{_SEPARATOR}code){_EQUALS}",
 _NEEDLESS_ESCAPE = re.compile("%(2D|5F|3[0-9]|[46][1-9A-F]|[57][0-9A])", re.IGNORECASE)
 _USER = re.compile(r"^([a-z]+://)[^/]*@", re.IGNORECASE)
 #: A token, ID.SECRET, is easily pasted for its id. Few ids go on for so long after a dot.
-_TOKEN_FOR_ID = re.compile(r"(/v1/keys/[^/.]+\.)[^/]{16,}")
+_TOKEN_FOR_ID = re.compile(r"(/v1/(?:keys|accounts)/[^/.]+\.)[^/]{16,}")
 
 
 def redacted(target: str) -> str:

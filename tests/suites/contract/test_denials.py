@@ -146,6 +146,17 @@ FOR_OPERATORS = {
     "POST /v1/spec/secrets", "POST /v1/spec", "GET /v1/public", "POST /v1/public/close",
     "GET /v1/targets", "PUT /v1/targets/{target}", "DELETE /v1/targets/{target}", "POST /v1/targets/{target}/test",
     "POST /v1/machines/{machine}/drain", "POST /v1/machines/{machine}/resume", "POST /v1/machines/{machine}/restart",
+    "POST /v1/keys/{key}/disable", "POST /v1/keys/{key}/enable", "POST /v1/keys/{key}/policies",
+    "PUT /v1/keys/{key}/self-service", "DELETE /v1/keys/{key}/self-service", "GET /v1/groups", "GET /v1/groups/{group}",
+    "PUT /v1/groups/{group}", "DELETE /v1/groups/{group}", "POST /v1/groups/{group}/disable",
+    "POST /v1/groups/{group}/enable", "POST /v1/groups/{group}/members", "POST /v1/groups/{group}/policies",
+    "GET /v1/named-policies", "GET /v1/named-policies/{policy}", "PUT /v1/named-policies/{policy}",
+    "DELETE /v1/named-policies/{policy}",
+}  # fmt: skip
+#: They take `operate`, or self-service for the caller's own credentials.
+FOR_SELF_SERVICE = {
+    "GET /v1/accounts", "POST /v1/accounts", "GET /v1/accounts/{key}", "POST /v1/accounts/{key}",
+    "POST /v1/accounts/{key}/secret", "DELETE /v1/accounts/{key}", "POST /v1/session/secret",
 }  # fmt: skip
 
 #: {permission: S3 operations}
@@ -217,7 +228,7 @@ async def check_deny(deployment, user, rule: dict, is_refused, *, is_for_operato
 
 async def test_every_route_is_classified() -> None:
     routes = {f"{route.method} {route.path}": route.action for route in ROUTES}
-    assert sorted(routes) == sorted([*NATIVE, *NATIVE_BUCKETS, *WITHOUT_FILES, *FOR_OPERATORS])
+    assert sorted(routes) == sorted([*NATIVE, *NATIVE_BUCKETS, *WITHOUT_FILES, *FOR_OPERATORS, *FOR_SELF_SERVICE])
     assert {routes[one].right for one in FOR_OPERATORS} <= {"inspect", "operate", "token"}
     assert sorted(one.name for one in OPERATIONS.values()) == sorted(" ".join(S3.values()).split())
 
@@ -289,7 +300,8 @@ async def test_s3_operations(scene, route) -> None:
 async def test_a_session_policy_allows_no_route_for_operators(scene) -> None:
     deployment, _, _ = scene
     session = await issued(deployment, deployment.admin, document(EVERYTHING))
-    for route in FOR_OPERATORS:
+    for route in FOR_OPERATORS | FOR_SELF_SERVICE:
         method, url = re.sub(r"\{\w+\}", "some", route).split()
-        async with deployment.admin.http.request(method, url, headers=session.bearer) as response:
+        body = {} if route in FOR_SELF_SERVICE and method == "POST" else None
+        async with deployment.admin.http.request(method, url, headers=session.bearer, json=body) as response:
             assert response.status == 403, route

@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import Callable, Iterable
+from typing import Any
 
 import msgspec
 from aiohttp import web
@@ -13,9 +14,13 @@ from dynafs.core.access.key import check_new_id, new_anonymous_key
 from dynafs.core.access.missing_buckets import expected_buckets
 from dynafs.core.access.owned_buckets import inheritance_warning
 from dynafs.core.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, given_by
+from dynafs.core.access.teams.effective import effective_key
+from dynafs.core.access.teams.records import group_id, policy_id
+from dynafs.core.access.teams.roster import Roster
 from dynafs.errors import DynafsError, NotFound, RequestInvalid
 from dynafs.http.access.callers import TOKEN_ID
 from dynafs.http.native.missing_buckets import missing_warnings
+from dynafs.http.native.operating.shown_keys import changed_key, made_key, shown_key
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call, PlainCall
@@ -45,18 +50,24 @@ class KeyRoutes:
         self._file_acls = services.file_acls
         self._services = services
         self._roles = services.roles
+        self._records = services.key_records
+        self._teams = services.teams
 
     async def list_all(self, _: PlainCall) -> web.StreamResponse:
         """List all keys."""
-        found = await self._with_warnings([one for one in await self._keys.all() if one.provider is None])
+        roster = await self._teams.roster()
+        found = await self._with_warnings([one for one in roster.named("key").values() if one.provider is None], roster)
         return json_response(Keys(found, await self._usage.ask()))
 
     async def show(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Show one key."""
         key = await self._keys.show(call.target)
-        [shown] = await self._with_warnings([key])
-        shown = await self._with_notes(shown, expected_buckets(key))
-        return json_response(shown if key.is_anonymous or key.trust else await self._with_owned(shown))
+        roster = await self._records.around(key)
+        [shown] = await self._with_warnings([key], roster)
+        shown = await self._with_notes(shown, expected_buckets(effective_key(key, roster) or key))
+        if accounts := await self._records.accounts_of(key):
+            shown = msgspec.structs.replace(shown, accounts=tuple(one.id for one in accounts))
+        return json_response(shown if key.is_anonymous or key.trust or key.parent else await self._with_owned(shown))
 
     async def make(self, call: Call[None, NoQuery, NewKey]) -> web.StreamResponse:
         """Make a key, or import one. Its secret is in this response alone."""
@@ -69,11 +80,16 @@ class KeyRoutes:
             created_unix_ms=int(time.time() * 1000),
             expires_unix_ms=new.expires_unix_ms,
             rights=tuple(one for one in CLUSTER_RIGHTS if one in new.rights),
+            groups=await self._teams.references(map(group_id, new.groups)),
+            attached=await self._teams.references(map(policy_id, new.policies)),
+            self_service=new.self_service,
         )
         key = key.with_username(new.username).with_policy(new.policy)
         for bucket, rights in new.grants.items():
             key = key.with_grant(bucket, rights)
-        shown = await self._with_notes(self._shown(key), expected_buckets(key))
+        roster = await self._records.around(key)
+        buckets = expected_buckets(effective_key(key, roster) or key)
+        shown = await self._with_notes(shown_key(self._services, key, roster), buckets)
         if new.id is not None:
             shown = await self._with_owned(shown)
         if shown.owned_buckets:
@@ -86,7 +102,7 @@ class KeyRoutes:
         """Give a secret to a key that became unreadable with the loss of the cluster secret."""
         secret = self._secret(call.body.secret)
         await self._confirm_operator(call.caller.key)
-        return json_response(MadeKey(self._shown(await self._keys.reissue(call.target, secret)), secret))
+        return json_response(await made_key(self._services, await self._keys.reissue(call.target, secret), secret))
 
     async def set_secret(self, call: Call[str, NoQuery, KeySecret]) -> web.StreamResponse:
         """Replace a key's secret."""
@@ -94,7 +110,7 @@ class KeyRoutes:
             raise RequestInvalid("id", f"{TOKEN_ID} stands for the setting http.token; change it on each node")
         secret = self._secret(call.body.secret)
         await self._confirm_operator(call.caller.key)
-        return json_response(MadeKey(self._shown(await self._keys.set_secret(call.target, secret)), secret))
+        return json_response(await made_key(self._services, await self._keys.set_secret(call.target, secret), secret))
 
     async def allow(self, call: Call[str, NoQuery, KeyGrant]) -> web.StreamResponse:
         """Add rights to a key. The anonymous key is made by its first one."""
@@ -106,14 +122,26 @@ class KeyRoutes:
 
     async def expire(self, call: Call[str, NoQuery, KeyExpiry]) -> web.StreamResponse:
         """Set when a key ends."""
-        await self._confirm_operator(call.caller.key)
-        found = await self._change(
-            call.target, lambda key: msgspec.structs.replace(key, expires_unix_ms=call.body.expires_unix_ms)
-        )
-        return json_response(self._shown(found))
+        return await self._set(call, expires_unix_ms=call.body.expires_unix_ms)
+
+    async def disable(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+        """Disable a key, and with it its service accounts."""
+        return await self._set(call, is_disabled=True)
+
+    async def enable(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+        """Enable a key."""
+        return await self._set(call, is_disabled=False)
+
+    async def allow_self_service(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+        """Let a key replace its own secret, and manage its own service accounts."""
+        return await self._set(call, self_service=True)
+
+    async def deny_self_service(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+        """Take that permission from a key. Its service accounts stay."""
+        return await self._set(call, self_service=False)
 
     async def revoke(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
-        """End a key permanently."""
+        """End a key and its service accounts permanently."""
         await self._confirm_operator(call.caller.key)
         await self._keys.revoke(call.target)
         return web.Response(status=204)
@@ -123,6 +151,11 @@ class KeyRoutes:
         await self._confirm_operator(call.caller.key)
         await self._keys.end_sessions(call.target)
         return web.Response(status=204)
+
+    async def _set(self, call: Call[str, NoQuery, Any], **fields: int) -> web.StreamResponse:
+        await self._confirm_operator(call.caller.key)
+        found = await self._change(call.target, lambda key: msgspec.structs.replace(key, **fields))
+        return json_response(await changed_key(self._services, found))
 
     async def _grant(self, call: Call[str, NoQuery, KeyGrant], *, is_given: bool) -> web.StreamResponse:
         await self._confirm_operator(call.caller.key)
@@ -139,14 +172,14 @@ class KeyRoutes:
             if is_given and call.target == ANONYMOUS_ID and Right.GET in given_by(named):
                 await self._file_acls.warn_if_off(bucket.partition("/")[0])
             buckets = expected_buckets(found) & {bucket.partition("/")[0]} if is_given else ()
-            return json_response(await self._with_notes(self._shown(found), buckets))
+            return json_response(await self._with_notes(await changed_key(self._services, found), buckets))
         if any(one not in CLUSTER_RIGHTS for one in rights):
             raise RequestInvalid("rights", f"name a bucket, or use some of {', '.join(CLUSTER_RIGHTS)}")
         of_cluster = tuple(one for one in CLUSTER_RIGHTS if one in rights)
         found = await self._change(
             call.target, lambda key: key.with_rights(of_cluster) if is_given else key.without_rights(of_cluster)
         )
-        return json_response(self._shown(found))
+        return json_response(await changed_key(self._services, found))
 
     async def _change(self, key_id: str, change: Callable[[AccessKey], AccessKey]) -> AccessKey:
         """Replace a key by what `change` returns for it. The anonymous key is made when it is needed."""
@@ -165,12 +198,13 @@ class KeyRoutes:
     def _secret(self, given: str | None) -> str:
         return self._keys.new_secret() if given is None else check_secret(given)
 
-    async def _with_warnings(self, keys: list[AccessKey]) -> list[Key]:
+    async def _with_warnings(self, keys: list[AccessKey], roster: Roster) -> list[Key]:
         found = await self._roles.warnings(keys)
-        return [msgspec.structs.replace(self._shown(one), warnings=found.get(one.id) or msgspec.UNSET) for one in keys]
+        shown = (shown_key(self._services, one, roster) for one in keys)
+        return [msgspec.structs.replace(one, warnings=found.get(one.id) or one.warnings) for one in shown]
 
     async def _with_notes(self, key: Key, buckets: Iterable[str]) -> Key:
-        return msgspec.structs.replace(key, notes=await missing_warnings(self._services, buckets) or msgspec.UNSET)
+        return msgspec.structs.replace(key, notes=await missing_warnings(self._services, buckets) or key.notes)
 
     async def _with_owned(self, key: Key) -> Key:
         """Add the buckets that a key owns. Their listing needs more nodes than the key does, so it may fail."""
@@ -181,17 +215,3 @@ class KeyRoutes:
         except (DynafsError, TimeoutError):
             return _with_note(key, f"cannot tell now whether {key.id} owns buckets; see `dynafs key show` later")
         return msgspec.structs.replace(key, owned_buckets=tuple(owned) or msgspec.UNSET)
-
-    def _shown(self, key: AccessKey) -> Key:
-        return Key(
-            key.id,
-            key.name,
-            key.created_unix_ms,
-            key.expires_unix_ms,
-            key.grants,
-            key.rights,
-            self._keys.is_unreadable(key),
-            policy=key.policy,
-            username=key.username,
-            trust=key.trust or msgspec.UNSET,
-        )

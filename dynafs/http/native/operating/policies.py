@@ -46,7 +46,7 @@ class PolicyRoutes:
         try:
             policy = await self._policies.replace(call.target, text, write_condition_of(call.request.headers))
         except PolicyInvalid:
-            _valid(text, call.target, mark=await self._policies.mark(call.target))  # adds the line and the column
+            valid_policy(text, call.target, mark=await self._policies.mark(call.target))  # adds the line and the column
             raise
         if opens_files(call.target, policy):
             await self._file_acls.warn_if_off(call.target)
@@ -63,7 +63,7 @@ class PolicyRoutes:
 
     async def set_of_key(self, call: Call[str, NoQuery, PolicyText]) -> web.StreamResponse:
         """Replace a key's policy."""
-        text = _valid(call.body.policy, None)
+        text = valid_policy(call.body.policy, None)
         await self._confirm_operator(call.caller.key)
         await self._change_key(call.request, call.target, text)
         return _shown(key_policy_text(text))
@@ -93,7 +93,7 @@ class PolicyRoutes:
         def changed(key: AccessKey | None) -> AccessKey:
             if key is None:
                 raise NotFound("key", key_id)
-            wanted = key.with_policy(text and _valid(text, None, key.names))
+            wanted = key.with_policy(text and valid_policy(text, None, key.names))
             # A retry finds its own policy.
             if only_if and key != wanted and (failure := only_if.failure_of_etag(policy_etag(key.policy))):
                 raise failure
@@ -136,7 +136,7 @@ class CheckRoutes:
         return ROOT_KEY if key_id == ROOT_KEY.id else await self._services.access_keys.show(key_id)
 
 
-def _valid(text: str, bucket: str | None, key_names: Collection[str] | None = None, mark: Mark = UNMARKED) -> str:
+def valid_policy(text: str, bucket: str | None, key_names: Collection[str] | None = None, mark: Mark = UNMARKED) -> str:
     """Return a policy without a byte order mark. Raises PolicyInvalid with `problems` as evidence."""
     if problems := problems_of(text, bucket, key_names=key_names, mark=mark):
         first = problems[0]

@@ -110,7 +110,17 @@ class SessionRoutes:
         key = caller.key
         needs_key = self._callers.needs_key
         endpoints = None if needs_key and key.is_anonymous else endpoints_for(self._settings, request)
-        return Session(key.id, key.name, needs_key, key.expires_unix_ms, key.grants, key.rights, endpoints=endpoints)
+        return Session(
+            key.own_id,
+            key.name,
+            needs_key,
+            key.expires_unix_ms,
+            key.grants,
+            key.rights,
+            endpoints=endpoints,
+            parent="" if key.own_id == key.id else key.id,
+            self_service=key.self_service,
+        )
 
 
 async def _rights_in(access: Access, bucket: str) -> tuple[BucketRight, ...]:
