@@ -55,4 +55,6 @@ class GatewayServices(RequestServices):
             self.keyring,
             self.blocked_encryption,
             self.bucket_quorums,
+            self.teams,
+            self.accounts,
         )

@@ -346,7 +346,7 @@ async def test_a_quorum_is_enough_except_to_delete_buckets(cluster):
 async def test_a_key_that_is_revoked_during_an_apply_stays_revoked(store):
     await store.apply(EXAMPLE)
     provisioner = store.nodes.nodes["n1"].services.provisioner
-    spec = Spec({}, {"first": KeySpec(secret=SECRET), "website": KeySpec(name="renamed")})
+    spec = Spec({}, {"first": KeySpec(secret=SECRET), "website": KeySpec(grants={"*": ("read",)})})
     plan = await provisioner.plan(spec, ROOT_KEY, prune=False)
     await store.run("key", "revoke", "website", "--yes")
     with pytest.raises(NotFound) as caught:

@@ -9,6 +9,7 @@ from dynafs.core.access import ANONYMOUS_ID, AccessKey
 from dynafs.core.access.key import new_anonymous_key
 from dynafs.core.access.provider import PROVIDER_PREFIX
 from dynafs.core.access.targets import Target
+from dynafs.core.access.teams.roster import Roster
 from dynafs.core.files import BucketPolicy
 from dynafs.errors import NotFound
 from dynafs.local.ports import Clock
@@ -28,6 +29,8 @@ from dynafs.objects.catalog.quotas import Quotas
 from dynafs.objects.catalog.upgrade_gate import UpgradeGate
 from dynafs.objects.catalog.versioning import VersioningSwitch
 from dynafs.objects.gateway import FileGateway
+from dynafs.objects.teams.accounts import Accounts
+from dynafs.objects.teams.teams import Teams
 
 #: Buckets that are read at the same time.
 PAGE_BUCKETS = 100
@@ -54,6 +57,7 @@ class State(NamedTuple):
     providers: dict[str, AccessKey]
     roles: dict[str, AccessKey]
     targets: Mapping[str, Target]
+    roster: Roster
 
 
 class Catalog(NamedTuple):
@@ -77,6 +81,8 @@ class Catalog(NamedTuple):
     keyring: Keyring
     blocked_encryption: BlockedEncryption
     quorums: BucketQuorums
+    teams: Teams
+    accounts: Accounts
 
     async def read(self) -> State:
         """Return the current state, past all caches. Raises ReadQuorumLost."""
@@ -92,9 +98,11 @@ class Catalog(NamedTuple):
                     buckets[name] = ExistingBucket(self.buckets.in_effect(one.policy), one.version.metadata)
                 elif not isinstance(one, NotFound):
                     raise one
-        stored = await self.keys.all()
+        anonymous = new_anonymous_key(0)
+        roster = Roster([anonymous, *(await self.teams.roster()).records.values()])
+        stored = roster.named("key").values()
         providers = {key.id.removeprefix(PROVIDER_PREFIX): key for key in stored if key.provider}
         roles = {key.id: key for key in stored if key.trust}
-        keys = {ANONYMOUS_ID: new_anonymous_key(0)} | {key.id: key for key in stored if not (key.provider or key.trust)}
+        keys = {ANONYMOUS_ID: anonymous} | {key.id: key for key in stored if not (key.provider or key.trust)}
         targets = await self.notifications.targets.all()
-        return State(self.cluster.view.n, self.buckets.default, buckets, keys, providers, roles, targets)
+        return State(self.cluster.view.n, self.buckets.default, buckets, keys, providers, roles, targets, roster)

@@ -2,6 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
+from enum import IntEnum, auto
 from typing import Any, NamedTuple, cast
 
 import msgspec
@@ -13,12 +14,31 @@ from dynafs.core.access import ANONYMOUS_ID, Action
 from dynafs.errors import BucketNotEmpty, BucketStateInvalid, Forbidden, NotSafe, NotSupported, RequestInvalid
 
 
+class Stage(IntEnum):
+    """The order of the steps for keys, groups and named policies. Those of one stage may run concurrently.
+
+    What only narrows comes before what may widen, and a record is in its final form before another one refers to it.
+    """
+
+    NONE = 0
+    NEW_POLICIES = auto()
+    NEW_GROUPS = auto()
+    NARROWING = auto()
+    POLICIES = auto()
+    GROUPS = auto()
+    KEYS = auto()
+    ACCOUNTS = auto()
+    GROUP_REMOVALS = auto()
+    POLICY_REMOVALS = auto()
+
+
 class Step(NamedTuple):
     """One write of a plan.
 
     action, bucket: what the caller has to be authorized for.
     widens: the step may allow a key to do more.
     denies: the step stores a bucket policy that has a Deny, or turns on the ACLs of a bucket's files.
+    record_id: the key, group or named policy that it changes.
     """
 
     changes: list[SpecChange]
@@ -27,6 +47,8 @@ class Step(NamedTuple):
     bucket: str = ""
     widens: bool = False
     denies: bool = False
+    stage: Stage = Stage.NONE
+    record_id: str = ""
 
 
 class Plan:
@@ -42,6 +64,8 @@ class Plan:
         self.prune = prune
         self.steps: list[Step] = []
         self.kept: list[Place] = []
+        #: those of `kept` that only a spec of `TEAMS_FORMAT` prunes
+        self.kept_of_teams: list[Place] = []
         self.not_applied: list[Place] = []
         self.warnings: list[SpecRemark] = []
         self.problems: list[SpecRemark] = []

@@ -1,23 +1,27 @@
 """Exports specs, and validates and applies them."""
 
-from collections.abc import Awaitable, Callable
+import asyncio
+from collections.abc import Awaitable, Callable, Iterator
+from itertools import groupby
 
 import msgspec
 
 from dynafs.admin.provisioning.buckets import export_bucket, plan_buckets
 from dynafs.admin.provisioning.catalog import Catalog
 from dynafs.admin.provisioning.cluster import ClusterSwitches, export_cluster, plan_cluster
-from dynafs.admin.provisioning.first_format import in_first_format
+from dynafs.admin.provisioning.first_format import OMITTED_ID, in_first_format, without_teams
 from dynafs.admin.provisioning.keys import export_key, plan_keys
 from dynafs.admin.provisioning.locks import warn_of_lock_admins
 from dynafs.admin.provisioning.missing_buckets import warn_of_missing_buckets
 from dynafs.admin.provisioning.notifications import export_target, plan_target_removals, plan_targets
 from dynafs.admin.provisioning.oidc import export_provider, export_role, plan_oidc
-from dynafs.admin.provisioning.plan import Plan
-from dynafs.api.spec import KeySpec, Spec, SpecChange, SpecOutcome
+from dynafs.admin.provisioning.plan import Plan, Stage, Step
+from dynafs.admin.provisioning.teams import export_groups, export_policies
+from dynafs.api.spec import TEAMS_FORMAT, KeySpec, Spec, SpecChange, SpecOutcome
 from dynafs.core.access import ANONYMOUS_ID, AccessKey, Action
 from dynafs.core.access.policy import NO_CONTEXT, RequestContext
 from dynafs.errors import DynafsError, Forbidden, NotFound, RequestInvalid
+from dynafs.objects.catalog.key_records import RECORDS_AT_ONCE
 
 #: A request starts no further step after this time, so that it ends before clients and proxies give up.
 REQUEST_S_MAX = 20.0
@@ -42,6 +46,7 @@ class Provisioner:
         keys = {
             key.id: export_key(state, key, self._catalog.keys.secret_of(key) if with_secrets else None)
             for key in state.keys.values()
+            if not key.parent or state.roster.parent_of(key)
         }
         if keys[ANONYMOUS_ID] == KeySpec():
             del keys[ANONYMOUS_ID]
@@ -57,9 +62,13 @@ class Provisioner:
             providers=providers or msgspec.UNSET,
             roles=roles or msgspec.UNSET,
             targets=targets or msgspec.UNSET,
+            policies=export_policies(state.roster) or msgspec.UNSET,
+            groups=export_groups(state.roster) or msgspec.UNSET,
         )
         # Only where it is needed, so that other exports still apply to a cluster of 0.2.0.
-        if spec != in_first_format(spec):
+        if spec != without_teams(spec):
+            spec = msgspec.structs.replace(spec, format=TEAMS_FORMAT)
+        elif spec != in_first_format(spec):
             spec = msgspec.structs.replace(spec, format=2)
         return msgspec.structs.replace(spec, cluster=export_cluster(self._catalog.cluster.view.state))
 
@@ -67,10 +76,10 @@ class Provisioner:
         """Return the steps to a spec. Raises RequestInvalid with all `problems` as evidence, ReadQuorumLost."""
         plan = Plan(self._catalog, await self._catalog.read(), spec, prune=prune)
         await self._catalog.effective_keys.confirm_operator(caller)
-        if prune and not (spec.buckets or spec.access_keys):
+        if prune and not (spec.buckets or spec.access_keys.keys() - {OMITTED_ID}):
             raise RequestInvalid("prune", "the spec is empty, so this would remove every bucket and key")
         plan_cluster(plan, self._switches)
-        plan_keys(plan, caller)
+        await plan_keys(plan, caller)
         plan_oidc(plan)
         plan_targets(plan)
         await plan_buckets(plan)
@@ -90,7 +99,9 @@ class Provisioner:
         warn_of_missing_buckets(plan)
         plan.put_denials_first()
         # The caller's own key changes last, because a further request may still need it as it is.
-        plan.steps.sort(key=lambda step: step.changes[0].at[:2] == ("keys", caller.id))
+        # Only the removal of groups and policies follows, since that key may have to leave them first.
+        own = (caller.id, caller.own_id)
+        plan.steps.sort(key=lambda step: (step.stage >= Stage.GROUP_REMOVALS, step.record_id in own))
         return plan
 
     async def apply(self, plan: Plan, done: list[SpecChange]) -> SpecOutcome:
@@ -102,14 +113,29 @@ class Provisioner:
         """
         clock = self._catalog.clock
         deadline_s = clock.monotonic_s() + REQUEST_S_MAX
-        for step in plan.steps:
+        for steps in _batches(plan.steps):
             if done and clock.monotonic_s() >= deadline_s:
                 return plan.outcome(done, is_complete=False)
-            try:
-                await step.run()
-            except DynafsError as error:
-                place = ".".join(map(str, step.changes[0].at))
-                error.message = f"stopped at {place}: {error.message}; earlier changes remain, apply again to finish"
-                raise
-            done += step.changes
+            # A failure cancels no other write, so that `done` has all that were made.
+            ends = await asyncio.gather(*map(_run, steps), return_exceptions=True)
+            done += (change for step, end in zip(steps, ends, strict=True) if end is None for change in step.changes)
+            if error := next(filter(None, ends), None):
+                raise error
         return plan.outcome(done)
+
+
+def _batches(steps: list[Step]) -> Iterator[list[Step]]:
+    """Yield the steps in their order, with those together that may run concurrently."""
+    for stage, run in groupby(steps, key=lambda step: step.stage):
+        some = list(run)
+        size = 1 if stage is Stage.NONE else RECORDS_AT_ONCE
+        yield from (some[start : start + size] for start in range(0, len(some), size))
+
+
+async def _run(step: Step) -> None:
+    try:
+        await step.run()
+    except DynafsError as error:
+        place = ".".join(map(str, step.changes[0].at))
+        error.message = f"stopped at {place}: {error.message}; earlier changes remain, apply again to finish"
+        raise

@@ -16,7 +16,17 @@ from dynafs.api.notifications import TargetSpec
 from dynafs.api.oidc import ProviderSpec, RoleSpec
 from dynafs.api.policy_problems import problems_of
 from dynafs.api.sizes import parse_size_bytes
-from dynafs.api.spec import BucketSpec, ClusterSpec, KeySpec, Place, Spec, SpecRemark
+from dynafs.api.spec import (
+    TEAMS_FORMAT,
+    BucketSpec,
+    ClusterSpec,
+    GroupSpec,
+    KeySpec,
+    Place,
+    PolicySpec,
+    Spec,
+    SpecRemark,
+)
 from dynafs.api.times import fixed_time
 from dynafs.cli.output import message_of
 from dynafs.cli.policies.files import read_policy_file
@@ -68,21 +78,22 @@ class SpecFile:
             tables = {}
         # A table, because a bare key would end up in the last table of another file when files are concatenated.
         header = tables.pop("spec", {})
-        if header not in ({}, {"format": 2}):
-            self._refuse(("spec",), "this table takes only format = 2")
+        if header not in ({}, {"format": 2}, {"format": TEAMS_FORMAT}):
+            self._refuse(("spec",), f"this table takes only format = 2 or format = {TEAMS_FORMAT}")
         self.spec = Spec(
             self._section(tables, "buckets", BucketSpec),
             self._section(tables, "keys", KeySpec),
             providers=self._section(tables, "providers", ProviderSpec) or msgspec.UNSET,
             roles=self._section(tables, "roles", RoleSpec) or msgspec.UNSET,
             targets=self._section(tables, "targets", TargetSpec) or msgspec.UNSET,
-            format=2 if header else msgspec.UNSET,
+            format=TEAMS_FORMAT if header == {"format": TEAMS_FORMAT} else 2 if header else msgspec.UNSET,
             cluster=self._cluster(tables.pop("cluster", {})),
+            policies=self._section(tables, "policies", PolicySpec) or msgspec.UNSET,
+            groups=self._section(tables, "groups", GroupSpec) or msgspec.UNSET,
         )
         for other in tables:
-            self._refuse(
-                (other,), "unknown table; use [buckets.NAME] and [keys.ID], or providers, roles, targets and cluster"
-            )
+            rarer = "groups, policies, providers, roles, targets and cluster"
+            self._refuse((other,), f"unknown table; use [buckets.NAME] and [keys.ID], or {rarer}")
 
     def describe(self, remarks: Iterable[SpecRemark]) -> list[str]:
         """Return remarks as FILE:LINE: PLACE: MESSAGE, in the order of the file."""
@@ -132,7 +143,7 @@ class SpecFile:
                 self._refuse((*at, field), f"unknown setting; use {', '.join(known)}{hint}")
                 continue
             try:
-                given = self._given(at, field, value, is_minio=table.get("policy_rules") == "minio")
+                given = self._given(at, field, value, is_minio=table.get("policy_rules", table.get("rules")) == "minio")
                 msgspec.convert(given, kind)
                 fields |= given
             except msgspec.ValidationError as error:

@@ -10,6 +10,7 @@ from typing import Any
 from dynafs.api.spec import Place
 
 _BARE_KEY = re.compile(r"[A-Za-z0-9_-]+")
+_CLOSING = re.compile(r"[]}]|'{3}|\"{3}")
 
 
 def inline(value: object) -> str:
@@ -70,6 +71,9 @@ def _statements(text: str) -> Iterator[tuple[int, bool, Any]]:
     statement = ""
     for number, line in enumerate(text.split("\n"), 1):
         statement += f"{line}\n"
+        # Parsing after each line would take minutes for an array with thousands of members.
+        if number > first and not _CLOSING.search(line):
+            continue
         try:
             parsed = tomllib.loads(statement)
         except tomllib.TOMLDecodeError:

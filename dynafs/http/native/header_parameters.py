@@ -34,7 +34,8 @@ SPEC_FORMATS = (
     HeaderField(
         SPEC_FORMAT,
         "`3` also includes websites and default encryption, `4` also blocked encryption, `5` also `cluster` "
-        "and `quota_counts_uploads`, `6` also `policy_rules` and `minio_policy`",
+        "and `quota_counts_uploads`, `6` also `policy_rules`, `minio_policy`, groups, named policies and the keys "
+        "that need them",
         _TEXT,
     ),
 )

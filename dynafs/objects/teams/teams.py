@@ -68,9 +68,7 @@ class Teams:
         def put(found: AccessKey | None) -> AccessKey | None:
             found = found or new
             is_minio = found.from_minio if from_minio is None else from_minio
-            text = (parse_user_policy if is_minio else parse_policy)(document).text
-            changed = replace(found, policy=text, from_minio=is_minio)
-            return found if changed == found else replace(changed, changed_unix_ms=new.created_unix_ms)
+            return with_document(found, document, new.created_unix_ms, is_minio=is_minio)
 
         policy = await self._changes.change(new.id, put)
         assert policy is not None
@@ -89,9 +87,14 @@ class Teams:
         assert group is not None
         return group
 
-    async def remove_group(self, name: str) -> None:
-        """Remove a group, which ends all its memberships at once."""
+    async def remove_group(self, name: str, *, is_emptied: bool = False) -> None:
+        """Remove a group, which ends all its memberships at once.
+
+        is_emptied: whether the caller has just removed its members, which saves a listing of all keys.
+        """
         group = await self._changes.remove(group_id(name))
+        if is_emptied:
+            return
 
         def left(key: AccessKey | None) -> AccessKey | None:
             return key and without_references(key, {group.id: group.uid})
@@ -165,6 +168,13 @@ class Teams:
     def _new(self, record_id: str) -> AccessKey:
         uid = self._clock.random_bytes(UID_SIZE_BYTES)
         return AccessKey(id=record_id, uid=uid, created_unix_ms=self._clock.wall_ms())
+
+
+def with_document(policy: AccessKey, document: str, now_ms: int, *, is_minio: bool) -> AccessKey:
+    """Return the record of a named policy with this document and meaning. Raises PolicyInvalid."""
+    text = (parse_user_policy if is_minio else parse_policy)(document).text
+    changed = replace(policy, policy=text, from_minio=is_minio)
+    return policy if changed == policy else replace(changed, changed_unix_ms=now_ms)
 
 
 def _without_group(key: AccessKey, name: str) -> AccessKey:

@@ -1,0 +1,54 @@
+"""The keys that a spec omits, and the parents of its service accounts."""
+
+from collections import Counter
+from collections.abc import Container
+from functools import partial
+
+from dynafs.admin.provisioning.first_format import removes_of_teams
+from dynafs.admin.provisioning.plan import Plan, Stage, Step
+from dynafs.api.spec import SpecChange
+from dynafs.core.access import ANONYMOUS_ID, AccessKey
+from dynafs.core.access.teams.records import ACCOUNTS_MAX
+
+
+def plan_revocations(plan: Plan, caller: AccessKey) -> set[str]:
+    """Add the steps for the keys that are pruned, and return the ids of all keys that the cluster has afterwards."""
+    roster = plan.state.roster
+    listed = {ANONYMOUS_ID, *plan.spec.access_keys}
+    revoked = {key.id: key for key in plan.state.keys.values() if key.id not in listed and _is_pruned(plan, key)}
+    for key in revoked.values():
+        if key.id in (caller.id, caller.own_id):
+            plan.refuse(("keys", key.id), "pruning would revoke the key that you are using; add it to the spec")
+        if (parent := roster.parent_of(key)) is None or parent.id not in revoked:
+            changes = [SpecChange("remove", ("keys", one.id)) for one in (key, *roster.below(key))]
+            plan.steps.append(Step(changes, partial(plan.catalog.keys.revoke, key.id), stage=Stage.NARROWING))
+    return listed | (plan.state.keys.keys() - revoked)
+
+
+def _is_pruned(plan: Plan, key: AccessKey) -> bool:
+    roster = plan.state.roster
+    # Revoking a key also ends its memberships, attachments and service accounts.
+    if key.parent or key.is_disabled or roster.groups_of(key) or roster.policies_of(key) or roster.below(key):
+        return removes_of_teams(plan, ("keys", key.id))
+    return plan.removes(("keys", key.id))
+
+
+def check_parents(plan: Plan, key_ids: Container[str]) -> None:
+    """Refuse service accounts that cannot have their parent. key_ids: the keys that the cluster has afterwards."""
+    stored = plan.state.keys
+    parents = {key.id: key.parent for key in stored.values() if key.id in key_ids and plan.state.roster.parent_of(key)}
+    parents |= {one: spec.parent for one, spec in plan.spec.access_keys.items() if spec.parent and one not in stored}
+    counts = Counter(parents.values())
+    for key_id, spec in plan.spec.access_keys.items():
+        at = ("keys", key_id, "parent")
+        parent = parents.get(key_id, "")
+        if key_id in stored and stored[key_id].parent and not parent:
+            plan.refuse(at, "its parent was revoked; revoke this service account too, and apply the file again")
+        elif spec.parent and spec.parent != parent:
+            plan.refuse(at, "the parent of an existing key cannot be changed; use another id")
+        elif parent and parent not in key_ids:
+            plan.refuse(at, f"the file has no key {parent}; add [keys.{parent}]")
+        elif parent in parents or parent == ANONYMOUS_ID:
+            plan.refuse(at, f"{parent} cannot have service accounts")
+        elif counts[parent] > ACCOUNTS_MAX:
+            plan.refuse(at, f"{parent} can have at most {ACCOUNTS_MAX} service accounts")
