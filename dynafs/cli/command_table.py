@@ -74,6 +74,9 @@ TASKS = {
     ),
     "Access": (
         Entry("key", "operating.key_group:key_app", "Make and change access keys."),
+        Entry("group", "teams.groups:group_app", "Give the same named policies to several keys."),
+        Entry("named-policy", "teams.policies:named_policy_app", "Define the policies that keys and groups share."),
+        Entry("account", "teams.accounts:account_app", "Make and change service accounts, which end with their user."),
         Entry("audit", "operating.audit:audit", "Search who changed, deleted or read what, on all nodes."),
         Entry("oidc", "operating.oidc:oidc_app", "Set up single sign-on: providers and roles."),
         Entry("policy", "policies.commands:bucket_policy_app", "Show and change the access policy of a bucket."),

@@ -10,7 +10,7 @@ from dynafs.cli.connection import Connection
 from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
 from dynafs.core.access.key import ANONYMOUS_ID, ID_PATTERN, ROOT_KEY
-from dynafs.errors import NotFound, RequestInvalid, ServerRefused
+from dynafs.errors import NotFound, ReadQuorumLost, RequestInvalid, ServerRefused
 from dynafs.errors.spelling import did_you_mean
 
 IDS_SHOWN_MAX = 20
@@ -41,7 +41,9 @@ async def resolve_key(client: DynafsClient, text: str, *, must_exist: bool = Tru
     try:
         return await _look_up(client, text)
     except (NotFound, ServerRefused) as error:
-        if must_exist:
+        # A key can be revoked although one of its groups cannot be read.
+        is_unread = isinstance(error, ServerRefused) and error.remote_code == ReadQuorumLost.code
+        if must_exist and not is_unread:
             raise
         reason = "; ".join([error.message, *getattr(error, "__notes__", ())])
         err.warn(f"taking {text!r} as an id: {reason}", word="note")

@@ -38,12 +38,16 @@ _ADVICE = {
     "ring:join ring:add ring:leave ring:remove ring:replace ring:copies ring:code": "see dynafs ring stage",
     "key:add key:new": "use dynafs key create",
     "key:rotate key:passwd key:password key:secret": "use dynafs key set-secret",
-    "key:disable key:enable": "use dynafs key expire KEY now, and dynafs key expire KEY never",
     "create:--secret create:--secret-key set-secret:--secret set-secret:--secret-key": (
         "use --secret-stdin or --secret-file; other users of this machine can see arguments"
     ),
     "key:rm key:delete key:remove": "use dynafs key revoke",
-    "key:ls target:ls notify:ls public:ls": "use list",
+    "key:ls group:ls account:ls named-policy:ls target:ls notify:ls public:ls": "use list",
+    "group:rm": "dynafs group remove takes keys out of a group, and dynafs group delete deletes it",
+    "account:rm account:delete account:remove": "use dynafs account revoke",
+    "named-policy:create named-policy:add": "use dynafs named-policy set",
+    "policy:create policy:add policy:list policy:ls": "this is for buckets; see dynafs named-policy",
+    "policy:attach policy:detach named-policy:attach named-policy:detach": "see dynafs key and dynafs group",
     "target:rm target:delete notify:rm notify:delete": "use remove",
     "target:add target:create": "use dynafs target set",
 }
@@ -61,6 +65,7 @@ _COMMAND_ADVICE = {
     "login token": "dynafs credentials prints the addresses and secrets of a local node",
     "admin": "see dynafs status, dynafs key and dynafs ring",
     "user users keys accesskey": "see dynafs key",
+    "svcacct service-account": "see dynafs account",
     "sso idp": "see dynafs oidc",
     "bucket buckets list": "dynafs ls lists buckets and objects, dynafs mb makes a bucket, and dynafs rb deletes one",
     "upload download": "use dynafs put and dynafs get",

@@ -1,8 +1,10 @@
 """Warnings for commands that make a key admin of a locked bucket. What the caller may not read gets none."""
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
+
+from msgspec.structs import replace
 
 from dynafs.api.keys import Key
 from dynafs.cli.terminal import err
@@ -11,6 +13,9 @@ from dynafs.client.versions import now_ms
 from dynafs.core.access import AccessKey
 from dynafs.core.access.policy.lock_admins import is_lock_admin, is_operator, key_warning, owner_warning, policy_warning
 from dynafs.core.access.policy.statements import Policy
+from dynafs.core.access.teams.effective import effective_key
+from dynafs.core.access.teams.records import group_id, policy_id
+from dynafs.core.access.teams.roster import Roster
 from dynafs.errors import DynafsError
 
 TIMEOUT_S = 30.0
@@ -23,16 +28,24 @@ async def warn_of_given(client: DynafsClient, given: AccessKey) -> None:
     """
     if given.policy or any("admin" in rights for rights in given.grants.values()):
         async with _best_effort():
-            locked = [one.bucket async for one in client.described_buckets() if one.object_lock]
+            locked = await _locked_buckets(client)
             if exposed := [bucket for bucket in locked if is_lock_admin(given, bucket)]:
                 err.warn(key_warning(given, exposed))
+
+
+async def warn_of_team_admins(client: DynafsClient, is_affected: Callable[[Key], bool]) -> None:
+    """Warn of the administrators of buckets with object lock among the keys that have just got groups or policies."""
+    async with _best_effort():
+        if locked := await _locked_buckets(client):
+            for key in await _users(client, list(filter(is_affected, await client.keys()))):
+                if exposed := [bucket for bucket in locked if is_lock_admin(key, bucket)]:
+                    err.warn(key_warning(key, exposed))
 
 
 async def warn_of_admins(client: DynafsClient, bucket: str) -> None:
     """Name the keys that are admin of a bucket that was just locked."""
     async with _best_effort():
-        found = map(_access_key, await client.keys())
-        keys = {key.id: key for key in found if not (is_operator(key) or key.is_expired(now_ms()))}
+        keys = {key.id: key for key in await _users(client, await client.keys())}
         for key in keys.values():
             if is_lock_admin(key, bucket):
                 err.warn(key_warning(key, [bucket]))
@@ -50,6 +63,28 @@ async def warn_of_bucket_policy(client: DynafsClient, bucket: str, policy: Polic
                 err.warn(warning)
 
 
+async def _locked_buckets(client: DynafsClient) -> list[str]:
+    return [one.bucket async for one in client.described_buckets() if one.object_lock]
+
+
+async def _users(client: DynafsClient, keys: list[Key]) -> list[AccessKey]:
+    """Return the effective keys of those that are in force and no operators. Parents stand for their accounts."""
+    roster = await _roster(client) if any(key.groups or key.policies for key in keys) else Roster(())
+    found = (effective_key(_access_key(key), roster) for key in keys if not key.parent)
+    return [key for key in found if key and not (is_operator(key) or key.rejection(now_ms()))]
+
+
+async def _roster(client: DynafsClient) -> Roster:
+    records = [
+        AccessKey(id=policy_id(one.name), policy=one.policy, from_minio=one.rules == "minio")
+        for one in await client.named_policies()
+    ]
+    for one in await client.groups():
+        group = AccessKey(id=group_id(one.name), is_disabled=one.is_disabled, from_minio=one.from_minio)
+        records.append(replace(group, attached=dict.fromkeys(one.policies, b"")))
+    return Roster(records)
+
+
 def _access_key(key: Key) -> AccessKey:
     return AccessKey(
         id=key.id,
@@ -58,6 +93,9 @@ def _access_key(key: Key) -> AccessKey:
         rights=key.rights,
         policy=key.policy,
         username=key.username,
+        is_disabled=key.is_disabled,
+        groups=dict.fromkeys(key.groups, b""),
+        attached=dict.fromkeys(key.policies, b""),
     )
 
 

@@ -33,7 +33,10 @@ def audit(
         str, typer.Option("--bucket", metavar="BUCKET", help="Instead of the argument.", parser=bucket_alone)
     ] = "",
     prefix: Annotated[str, typer.Option("--prefix", metavar="PREFIX", help="Objects whose paths begin so.")] = "",
-    key: Annotated[str, typer.Option("--key", metavar="KEY", help="Id or name of a key or session.")] = "",
+    key: Annotated[
+        str,
+        typer.Option("--key", metavar="KEY", help="Id or name of a key or session."),
+    ] = "",
     operations: Annotated[list[str] | None, typer.Option("--operation", metavar="NAME", help=_OPERATION_HELP)] = None,
     address: Annotated[str, typer.Option("--client", metavar="ADDRESS", help="An IP address or network.")] = "",
     since: Annotated[
@@ -118,6 +121,8 @@ def _sender(entry: AuditEntry) -> str:
     if entry.claimed_key and not entry.key:
         return f"{entry.claimed_key} (unproven)"
     key = key_words(entry.key, entry.key_name)
+    if entry.parent:
+        key += f", service account of {entry.parent}"
     return f"{key}, session {entry.session_name or entry.session}" if entry.session else key
 
 

@@ -1,21 +1,21 @@
 """`dynafs key`: access keys."""
 
-import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
-from datetime import UTC, datetime
-from typing import Annotated
+from pathlib import Path
+from typing import Annotated, Any
 
 import typer
-from rich.table import Table
 
 from dynafs.api.keys import Endpoints, Key, KeyGrant, MadeKey
 from dynafs.api.times import future_ms
 from dynafs.cli.arguments import parse_bucket_rights, parse_cluster_rights
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.history.lock_admins import warn_of_given
-from dynafs.cli.key_names import KeyArgument, key_id_of
+from dynafs.cli.history.lock_admins import warn_of_given, warn_of_team_admins
+from dynafs.cli.key_names import KeyArgument, key_id_of, resolve_key
 from dynafs.cli.operating.chosen_secret import SecretFileOption, SecretStdinOption, chosen_secret
+from dynafs.cli.operating.key_accounts import name_accounts, warn_of_imported_accounts
+from dynafs.cli.operating.key_text import SELF_SERVICE, described, print_key, print_keys
 from dynafs.cli.operating.new_key import endpoints_of, print_secret
 from dynafs.cli.options import YesOption, shared_options
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, usage_errors
@@ -27,7 +27,6 @@ from dynafs.client import DynafsClient
 from dynafs.client.versions import now_ms
 from dynafs.core.access import ANONYMOUS_ID, AccessKey, Right
 from dynafs.core.access.key import DISABLED_UNIX_MS, covers, normal_scope
-from dynafs.core.access.provider import Trust
 from dynafs.core.access.rights import BUCKET_RIGHTS, BucketRight, given_by
 from dynafs.errors import DynafsError
 
@@ -37,7 +36,7 @@ BucketArgument = Annotated[
     str,
     typer.Argument(
         metavar="BUCKET",
-        help="A bucket, BUCKET/FOLDER or 'prefix*'. Without it, the permissions are those in the cluster.",
+        help="A bucket, BUCKET/FOLDER or 'prefix*'. Leave it out for the permissions in the cluster, and self-service.",
     ),
 ]
 RightsArgument = Annotated[
@@ -55,6 +54,13 @@ AllowOption = Annotated[
 ClusterOption = Annotated[
     str, typer.Option("--cluster", metavar="PERMISSIONS", help="Permissions in the cluster: inspect, operate.")
 ]
+IdOption = Annotated[
+    str | None, typer.Option("--id", metavar="ID", help="The key's id, such as alice; default: a random one.")
+]
+S3Option = Annotated[
+    bool, typer.Option("--s3", help="Print the line for S3 clients, AWS_ACCESS_KEY_ID and its secret, instead.")
+]
+GenerateOption = Annotated[bool, typer.Option("--generate", help="Generate a random secret, and show it once.")]
 
 
 @key_app.command()
@@ -68,12 +74,15 @@ def create(
         str, typer.Option("--expires", metavar="TIME", help="When the key ends: 12h, 30d or a date; default: never.")
     ] = "",
     *,
-    key_id: Annotated[
-        str | None, typer.Option("--id", metavar="ID", help="The key's id, such as alice; default: a random one.")
+    groups: Annotated[list[str] | None, typer.Option("--group", metavar="GROUP", help="A group to join.")] = None,
+    policies: Annotated[
+        list[str] | None, typer.Option("--policy", metavar="POLICY", help="A named policy to attach.")
     ] = None,
-    for_s3: Annotated[
-        bool, typer.Option("--s3", help="Print the line for S3 clients, AWS_ACCESS_KEY_ID and its secret, instead.")
+    self_service: Annotated[
+        bool, typer.Option("--self-service", help="Let it replace its own secret, and manage its service accounts.")
     ] = False,
+    key_id: IdOption = None,
+    for_s3: S3Option = False,
     secret_stdin: SecretStdinOption = False,
     secret_file: SecretFileOption = None,
 ) -> None:
@@ -82,25 +91,29 @@ def create(
     Its secret is random unless you give one, and is shown once, with the access key id and the S3 endpoint. A script
     gets a line for the shell: eval "$(dynafs key create NAME --allow BUCKET=read)".
     """
-    if for_s3 and connection.as_json:
-        fail("--s3 and --json: use one of them", EXIT_USAGE)
     grants = parse_grants(allow or [])
     secret = chosen_secret(secret_file, from_stdin=secret_stdin)
-    made = _report_made(
+    made = report_made(
         connection,
         lambda client: client.make_key(
             name,
             grants=grants,
             rights=parse_cluster_rights(cluster) if cluster else (),
-            expires_unix_ms=_end_unix_ms(expires or "never", "--expires"),
+            expires_unix_ms=end_unix_ms(expires or "never", "--expires"),
             key_id=key_id,
             secret=secret,
+            groups=groups or (),
+            policies=policies or (),
+            self_service=self_service,
         ),
         for_s3=for_s3,
         is_chosen=secret is not None,
     )
     print_notes(made.key)
-    connection.talk(lambda client: warn_of_given(client, AccessKey(id=made.key.id, grants=made.key.grants)))
+    if groups or policies:
+        connection.talk(lambda client: warn_of_team_admins(client, lambda key: key.id == made.key.id))
+    else:
+        connection.talk(lambda client: warn_of_given(client, AccessKey(id=made.key.id, grants=made.key.grants)))
 
 
 def parse_grants(allow: list[str]) -> dict[str, tuple[BucketRight, ...]]:
@@ -115,20 +128,24 @@ def parse_grants(allow: list[str]) -> dict[str, tuple[BucketRight, ...]]:
     return grants
 
 
-def _report_made(
+def report_made(
     connection: Connection,
     make: Callable[[DynafsClient], Awaitable[MadeKey]],
     *,
     for_s3: bool = False,
     is_chosen: bool = False,
 ) -> MadeKey:
+    """Make a key or give one a secret, and print the secret unless the user has chosen it."""
+    if for_s3 and connection.as_json:
+        fail("--s3 and --json: use one of them", EXIT_USAGE)
+
     async def work(client: DynafsClient) -> tuple[MadeKey, Endpoints | None]:
         # First, because the secret that changes may be the caller's own.
         endpoints = None if connection.as_json else await endpoints_of(client)
         return await make(client), endpoints
 
     def print_made(made: MadeKey) -> None:
-        for line in _described(made.key):
+        for line in described(made.key):
             err.say(line)
         print_secret(made, endpoints, for_s3=for_s3, is_chosen=is_chosen)
 
@@ -147,31 +164,7 @@ def print_notes(key: Key) -> None:
 @connected
 def list_keys(connection: Connection) -> None:
     """List all access keys."""
-    connection.report(lambda client: client.keys(), _print_keys)
-
-
-def _print_keys(found: list[Key]) -> None:
-    if not found:
-        out.say('no access keys; make one: dynafs key create NAME --allow "*=read"')
-        return
-    table = Table("id", "name", "expires", "permissions", box=None, pad_edge=False)
-    for key in found:
-        table.add_row(
-            key.id,
-            f"{key.name} (role)".strip() if key.trust else key.name,
-            _end_of(key),
-            "  ".join(_rights_of(key) + (["policy"] if key.policy else [])),
-        )
-    out.print(table)
-    for key in found:
-        _print_problems(key)
-
-
-def _print_problems(key: Key) -> None:
-    if key.is_unreadable:
-        out.say(f"{key.id} cannot be opened with this cluster.secret and is rejected: dynafs key reissue {key.id}")
-    for warning in key.warnings or ():
-        out.say(f"warning: {key.id}: {warning}")
+    connection.report(lambda client: client.keys(), print_keys)
 
 
 @key_app.command("show")
@@ -185,49 +178,13 @@ def show_key(connection: Connection, key_id: KeyArgument) -> None:
     print_notes(found)
 
 
-def print_key(key: Key) -> None:
-    """Print a key or role."""
-    for line in _described(key):
-        out.say(line)
-    _print_problems(key)
-
-
-def _described(key: Key) -> list[str]:
-    lines = [f"{key.id}  {key.name}", f"expires  {_end_of(key)}", *(f"may  {one}" for one in _rights_of(key))]
-    lines += [f"owns  {bucket}: admin, whatever its grants are" for bucket in key.owned_buckets or ()]
-    if key.trust:
-        claims = " and ".join(_condition(key.trust, name) for name in key.trust.claims)
-        lines.append(f"role  for users of provider {key.trust.provider} with {claims or 'its name in the role claim'}")
-    if key.username:
-        lines.append(f"username  {key.username}")
-    if key.policy:
-        lines.append(f"has a policy: dynafs key policy show {key.id}")
-    return lines
-
-
-def _condition(trust: Trust, claim: str) -> str:
-    tests = (("=", trust.match.get(claim)), ("like", trust.like.get(claim)))
-    return f"{claim} " + " or ".join(f"{sign} {' or '.join(values)}" for sign, values in tests if values)
-
-
-def _rights_of(key: Key) -> list[str]:
-    found = [f"{bucket}: {','.join(rights)}" for bucket, rights in key.grants.items()]
-    return [*found, f"cluster: {','.join(key.rights)}"] if key.rights else found
-
-
-def _end_of(key: Key) -> str:
-    if not key.expires_unix_ms:
-        return "never"
-    if key.expires_unix_ms <= DISABLED_UNIX_MS:
-        return "disabled"
-    when = datetime.fromtimestamp(key.expires_unix_ms // 1000, UTC).isoformat(" ")
-    return f"{when} (over)" if key.expires_unix_ms <= time.time() * 1000 else when
-
-
 @key_app.command()
 @connected
 def allow(connection: Connection, key_id: KeyArgument, bucket: BucketArgument, rights: RightsArgument = "") -> None:
     """Add permissions to a key. `dynafs key allow anonymous BUCKET/FOLDER read` makes a folder public."""
+    if (bucket, rights) == (SELF_SERVICE, ""):
+        _set_self_service(connection, key_id, is_allowed=True)
+        return
     grant = _grant(bucket, rights)
     key_id = key_id_of(connection, key_id)
     _warn_of_pattern(grant.bucket)
@@ -245,6 +202,9 @@ def allow(connection: Connection, key_id: KeyArgument, bucket: BucketArgument, r
 @connected
 def deny(connection: Connection, key_id: KeyArgument, bucket: BucketArgument, rights: RightsArgument = "") -> None:
     """Take permissions from a key."""
+    if (bucket, rights) == (SELF_SERVICE, ""):
+        _set_self_service(connection, key_id, is_allowed=False)
+        return
     grant = _grant(bucket, rights)
     key_id = key_id_of(connection, key_id)
 
@@ -257,6 +217,11 @@ def deny(connection: Connection, key_id: KeyArgument, bucket: BucketArgument, ri
         _warn_of_remaining(found, normal_scope(grant.bucket), parse_bucket_rights(rights))
     for reason in sorted(allowed):
         err.warn(f"{key_id} still has {reason}")
+
+
+def _set_self_service(connection: Connection, key: str, *, is_allowed: bool) -> None:
+    key_id = key_id_of(connection, key)
+    connection.report(lambda client: client.set_self_service(key_id, is_allowed=is_allowed), print_key)
 
 
 async def _allowed_by_policies(client: DynafsClient, key_id: str, grant: KeyGrant) -> set[str]:
@@ -304,13 +269,33 @@ def expire(
         str, typer.Argument(metavar="TIME", help="Time from now, such as 12h or 30d, a date, now, or never.")
     ],
 ) -> None:
-    """Set when a key ends. `now` disables it, and `never` enables it again."""
-    end_unix_ms = DISABLED_UNIX_MS if when == "now" else _end_unix_ms(when, "TIME")
+    """Set when a key ends."""
+    ends_unix_ms = DISABLED_UNIX_MS if when == "now" else end_unix_ms(when, "TIME")
     key_id = key_id_of(connection, key_id)
-    found = connection.talk(lambda client: client.expire_key(key_id, end_unix_ms))
+    found = connection.talk(lambda client: client.expire_key(key_id, ends_unix_ms))
     connection.show(found, print_key)
-    if end_unix_ms:
+    if ends_unix_ms:
         warn_of_public_policies(connection, key_id)
+    if when == "now":
+        connection.talk(lambda client: warn_of_imported_accounts(client, key_id, "expire {} now"))
+
+
+@key_app.command()
+@connected
+def disable(connection: Connection, key_id: KeyArgument) -> None:
+    """Reject a key, its service accounts and its temporary credentials until it is enabled."""
+    key_id = key_id_of(connection, key_id)
+    connection.report(lambda client: client.set_key_disabled(key_id, is_disabled=True), print_key)
+    connection.talk(lambda client: name_accounts(client, key_id, "stop with it"))
+    connection.talk(lambda client: warn_of_imported_accounts(client, key_id, "disable {}"))
+
+
+@key_app.command()
+@connected
+def enable(connection: Connection, key_id: KeyArgument) -> None:
+    """Accept a disabled key again."""
+    key_id = key_id_of(connection, key_id)
+    connection.report(lambda client: client.set_key_disabled(key_id, is_disabled=False), print_key)
 
 
 @key_app.command()
@@ -320,20 +305,40 @@ def set_secret(
     key_id: KeyArgument,
     secret_stdin: SecretStdinOption = False,
     secret_file: SecretFileOption = None,
-    generate: Annotated[bool, typer.Option("--generate", help="Generate a random secret, and show it once.")] = False,
+    generate: GenerateOption = False,
 ) -> None:
     """Replace a key's secret. It keeps its id and permissions.
 
     The old secret ends within 5 s, and with it the key's temporary credentials, console logins and presigned URLs.
+    Its service accounts stay. A key with the permission self-service may replace its own secret.
     """
-    if [secret_stdin, secret_file is not None, generate].count(True) != 1:
+
+    async def change(client: DynafsClient, secret: str | None) -> MadeKey:
+        caller = await client.session()
+        if key_id and key_id in (caller.id, caller.name) and "operate" not in caller.rights:
+            return await client.set_own_secret(secret)
+        return await client.set_key_secret(await resolve_key(client, key_id), secret)
+
+    replace_secret(connection, change, secret_file, from_stdin=secret_stdin, generate=generate)
+
+
+def replace_secret(
+    connection: Connection,
+    change: Callable[[DynafsClient, str | None], Coroutine[Any, Any, MadeKey]],
+    file: Path | None,
+    *,
+    from_stdin: bool,
+    generate: bool,
+) -> None:
+    """Give a key the secret that the options ask for."""
+    if [from_stdin, file is not None, generate].count(True) != 1:
         fail("use one of --generate, --secret-stdin and --secret-file", EXIT_USAGE)
-    key_id = key_id_of(connection, key_id)
-    if secret := chosen_secret(secret_file, from_stdin=secret_stdin):
-        connection.show(connection.talk(lambda client: client.set_key_secret(key_id, secret)).key, print_key)
+    if secret := chosen_secret(file, from_stdin=from_stdin):
+        made = connection.talk(lambda client: change(client, secret))
+        connection.show(made.key, print_key)
     else:
-        _report_made(connection, lambda client: client.set_key_secret(key_id))
-    err.say(f"the secret of {key_id} is set; every node rejects any other within 5 s")
+        made = report_made(connection, lambda client: change(client, None))
+    err.say(f"the secret of {made.key.id} is set; every node rejects any other within 5 s")
 
 
 @key_app.command()
@@ -351,7 +356,7 @@ def reissue(
     if secret := chosen_secret(secret_file, from_stdin=secret_stdin):
         connection.show(connection.talk(lambda client: client.reissue_key(key_id, secret)).key, print_key)
     else:
-        _report_made(connection, lambda client: client.reissue_key(key_id, None))
+        report_made(connection, lambda client: client.reissue_key(key_id, None))
 
 
 @key_app.command()
@@ -366,15 +371,19 @@ def end_sessions(connection: Connection, key_id: KeyArgument) -> None:
 @key_app.command()
 @connected
 def revoke(connection: Connection, key_id: KeyArgument, yes: YesOption = False) -> None:
-    """End a key permanently, and all links that were shared with it."""
+    """End a key permanently, with its service accounts and all links that were shared with it."""
     key_id = key_id_of(connection, key_id)
+    if key_id != ANONYMOUS_ID:
+        connection.talk(lambda client: name_accounts(client, key_id, "end with it"))
     if not yes:
         confirm(f"Revoke {key_id!r} permanently?")
     connection.talk(lambda client: client.revoke_key(key_id))
     connection.show({"revoked": key_id}, lambda _: out.say(f"{key_id} is revoked; every node rejects it within 5 s"))
     warn_of_public_policies(connection, key_id)
+    connection.talk(lambda client: warn_of_imported_accounts(client, key_id, "revoke {}"))
 
 
-def _end_unix_ms(when: str, field: str) -> int:
+def end_unix_ms(when: str, field: str) -> int:
+    """Return the time at which a key ends, 0 for `never`."""
     with usage_errors():
         return 0 if when == "never" else future_ms(when, now_ms(), field=field)

@@ -11,7 +11,8 @@ from dynafs.api.oidc import ProviderSpec, ProviderStatus, RoleSpec
 from dynafs.api.spec import Spec
 from dynafs.cli.arguments import parse_cluster_rights
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.operating.keys import AllowOption, ClusterOption, parse_grants, print_key
+from dynafs.cli.operating.key_text import print_key
+from dynafs.cli.operating.keys import AllowOption, ClusterOption, parse_grants
 from dynafs.cli.options import YesOption, shared_options
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, message_of
 from dynafs.cli.policies.files import read_policy_file

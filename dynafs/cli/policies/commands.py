@@ -45,7 +45,7 @@ def show_of_bucket(connection: Connection, bucket: BucketArgument) -> None:
 @connected
 def set_of_bucket(connection: Connection, bucket: BucketArgument, file: FileArgument) -> None:
     """Replace a bucket's policy."""
-    given = _read(file)
+    given = read_policy(file)
     text = given.text
     mark = UNMARKED
     # Only the node knows whether the bucket has this policy already, and whether it follows MinIO's rules.
@@ -53,7 +53,7 @@ def set_of_bucket(connection: Connection, bucket: BucketArgument, file: FileArgu
         mark = Mark("minio", text)
         if not problems_of(text, bucket, mark=mark):
             problems = connection.talk(lambda client: _problems_at_node(client, text, bucket, problems))
-    _refuse_any(given, problems, as_json=connection.as_json)
+    refuse_problems(given, problems, as_json=connection.as_json)
     connection.talk(lambda client: client.set_bucket_policy(bucket, text))
     _show_change(bucket, text, as_json=connection.as_json)
     policy = parse_bucket_policy(text, bucket, mark, is_stored=True)
@@ -73,7 +73,7 @@ async def _problems_at_node(
 @bucket_policy_app.command("validate")
 def validate_of_bucket(bucket: BucketArgument, file: FileArgument, as_json: JsonOption = False) -> None:
     """Validate a policy for a bucket, without a cluster."""
-    _valid(_read(file), bucket, as_json=as_json)
+    _valid(read_policy(file), bucket, as_json=as_json)
     show(PolicyProblems([]), lambda _: out.say("valid"), as_json=as_json)
 
 
@@ -97,7 +97,7 @@ def show_of_key(connection: Connection, key_id: KeyArgument) -> None:
 @connected
 def set_of_key(connection: Connection, key_id: KeyArgument, file: FileArgument) -> None:
     """Replace a key's policy. Its grants stay."""
-    given = _read(file)
+    given = read_policy(file)
     # Older nodes refuse every principal, so the command drops and checks them itself.
     text = key_policy_text(_valid(given, None, as_json=connection.as_json))
     key_id = key_id_of(connection, key_id)
@@ -119,7 +119,7 @@ async def _print_notes_of(client: DynafsClient, key_id: str) -> None:
 @key_policy_app.command("validate")
 def validate_of_key(file: FileArgument, as_json: JsonOption = False) -> None:
     """Validate a policy for a key, without a cluster."""
-    _valid(_read(file), None, as_json=as_json)
+    read_key_policy(file, as_json=as_json)
     show(PolicyProblems([]), lambda _: out.say("valid"), as_json=as_json)
 
 
@@ -132,20 +132,27 @@ def remove_of_key(connection: Connection, key_id: KeyArgument) -> None:
     _show_change(key_id, "", as_json=connection.as_json)
 
 
-def _read(name: str) -> PolicyFile:
+def read_policy(name: str) -> PolicyFile:
+    """Read the policy that a FILE argument names, or exit."""
     try:
         return read_policy_file(None if name == "-" else user_path(name.removeprefix("file://")))
     except OSError as error:
         fail(message_of(error), EXIT_USAGE)
 
 
+def read_key_policy(name: str, *, as_json: bool) -> str:
+    """Return the text of a key's policy that a FILE argument names, or exit if it is invalid."""
+    return _valid(read_policy(name), None, as_json=as_json)
+
+
 def _valid(file: PolicyFile, bucket: str | None, *, as_json: bool, key_names: Collection[str] | None = None) -> str:
     """Return the text of the policy in a file, or exit if it is invalid. key_names: passed on to `problems_of`."""
-    _refuse_any(file, problems_of(file.text, bucket, key_names=key_names), as_json=as_json)
+    refuse_problems(file, problems_of(file.text, bucket, key_names=key_names), as_json=as_json)
     return file.text
 
 
-def _refuse_any(file: PolicyFile, problems: list[PolicyProblem], *, as_json: bool) -> None:
+def refuse_problems(file: PolicyFile, problems: list[PolicyProblem], *, as_json: bool) -> None:
+    """Exit with the first problem of a policy, if it has any."""
     if problems:
         message = file.describe(problems[0])
         if as_json:
@@ -158,7 +165,13 @@ def _show(holder: str, text: str, *, as_json: bool) -> None:
         print_json(PolicyText(text))
     elif not text:
         err.say(f"{holder} has no policy")
-    elif text.isascii() and text.replace("\n", "").replace("\t", "").isprintable():
+    else:
+        print_policy(text)
+
+
+def print_policy(text: str) -> None:
+    """Print a policy so that it can be set again."""
+    if text.isascii() and text.replace("\n", "").replace("\t", "").isprintable():
         print_text(text.rstrip() + "\n")
     else:
         print_json(json.loads(text))  # escapes for the terminal that are also JSON, so the output can be set again

@@ -59,6 +59,8 @@ HEADERS_MAX = 4096
 #: Size of one of them. A file can have a content header of 20 KB.
 HEADER_SIZE_BYTES_MAX = 64 << 10
 _OPENAPI = "/openapi.json"
+#: How nodes refuse what a later release has added to a route.
+_UNKNOWN = ("unknown query parameter", "unknown field")
 
 T = TypeVar("T")
 
@@ -177,7 +179,7 @@ class Connection:
         async with response:
             if response.status not in statuses:
                 error = await self._error_of(response)
-                is_unknown = error.evidence.get("what") == "route" or "unknown query parameter" in error.message
+                is_unknown = error.evidence.get("what") == "route" or any(one in error.message for one in _UNKNOWN)
                 if response.status in (405, 501) or is_unknown:
                     error.message += await self._version_hint(response)
                     error.args = (error.message,)

@@ -22,6 +22,11 @@ WITHOUT_ROW = {
         encryption status, encryption new-key, ring status, ring check, ring history, ring locate, ring plan,
         ring transfers, storage export, fs.info, fs.ls, fs.find, fs.walk, fs.cat_file, fs.modified, fs.sign, fs.mkdir,
         fs.makedirs, fs.cat, api.js, sign_on.js, access/check.js, files/share.js""",
+    "Older nodes, which run the rows too, lack it. It sends only what it changes; see tests/cli/test_teams.py.": """
+        group create, group list, group show, group add, group remove, group attach, group detach, group disable,
+        group enable, group delete, named-policy set, named-policy list, named-policy show, named-policy delete,
+        account create, account list, account show, account set, account set-secret, account revoke, key attach,
+        key detach, key disable, key enable""",
     "It is a step of another row.": """
         fs.put_file, fs.get_file, fs.cp_file, fs.mv_file, files/deletes.js, files/places.js, files/bucket_rules.js""",
     "It runs a node, or works on a machine's own disks.": """

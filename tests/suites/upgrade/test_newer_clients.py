@@ -142,6 +142,16 @@ async def test_other_commands_succeed(prepare):
         assert "error" not in json.loads(out), err
 
 
+async def test_commands_for_teams_name_the_older_node(prepare):
+    scene = await prepare(NAMED["get"])
+    await operator_table.key(scene)
+    for line in (
+        "group list", "group create staff", "named-policy show readonly", "account create ci", "key disable $B",
+        "key attach $B readonly", "key allow $B self-service", "key create new --group staff",
+    ):  # fmt: skip
+        assert "upgrade the older one" in await scene.command(line), line
+
+
 @pytest.mark.parametrize("commit", OLD.values())
 async def test_orphans_are_freed_or_refused_before_a_reclaim(commit, tmp_path):
     """A node on its own, because freeing needs the answer of every member."""

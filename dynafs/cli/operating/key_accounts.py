@@ -1,0 +1,39 @@
+"""What a command that ends a key says about its service accounts. No failure here may keep the key alive."""
+
+import asyncio
+
+from dynafs.cli.terminal import err
+from dynafs.client import DynafsClient
+from dynafs.errors import DynafsError
+from dynafs.errors.names import name_list
+
+TIMEOUT_S = 15.0
+#: Earlier releases imported MinIO's service accounts as plain keys, with such a name and their user as `username`.
+_IMPORTED = "MinIO: "
+
+
+async def name_accounts(client: DynafsClient, key_id: str, fate: str) -> None:
+    """Name the service accounts of a key, and their fate."""
+    try:
+        async with asyncio.timeout(TIMEOUT_S):
+            if accounts := (await client.key(key_id)).accounts:
+                err.say(f"the service accounts of {key_id} {fate}: {name_list(accounts)}")
+    except (DynafsError, TimeoutError):
+        err.warn(f"cannot tell now whether {key_id} has service accounts; they would {fate}")
+
+
+async def warn_of_imported_accounts(client: DynafsClient, key_id: str, command: str) -> None:
+    """Name the imported service accounts that do not follow a key, each with the command that ends it.
+
+    command: what follows `dynafs key`, with {} for the id.
+    """
+    try:
+        async with asyncio.timeout(TIMEOUT_S):
+            keys = await client.keys()
+    except (DynafsError, TimeoutError):
+        err.warn(f"cannot tell now whether keys from MinIO still act as {key_id}; see `dynafs key list` later")
+        return
+    for key in keys:
+        if key.name.startswith(_IMPORTED) and key.username == key_id != key.id:
+            advice = f"dynafs key {command.format(key.id)}"
+            err.warn(f"{key.id} was imported as a service account of {key_id}, but does not end with it: {advice}")
