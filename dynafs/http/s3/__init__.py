@@ -10,7 +10,7 @@ not ignore (`unsupported`). The handlers (`files`, `listing`, `buckets`, and `su
 the contents) use the same services as the native API. Only forms of web pages go another way (`forms`), since their
 signature is in the body. `bodies` removes the framing of a body (`chunked`, pure) and checks its checksums. `documents`
 and `errors` have the XML of responses, `etags` their ETags, `versions` their version ids. `probes` and `minio` take
-requests that only look like S3.
+requests that only look like S3, and `minio_admin` answers those for MinIO's admin API.
 
 Alternatives: no maintained library verifies signatures of all kinds that clients use. A gateway process in front of the
 native API would parse and hash every body twice.

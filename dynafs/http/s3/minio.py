@@ -23,23 +23,11 @@ _BUCKET_OPERATIONS: Mapping[str, str] = {
     "replication-metrics": "replication is not supported; copy the bucket with `dynafs mirror`",
 }
 _FILE_OPERATIONS = {"lambdaArn": "object lambdas are not supported; transform the object in the client"}
-_ATTACH = "`dynafs key allow KEY '*' read,write` or `dynafs key policy set KEY FILE`"
-#: {end of the path of an admin call that scripts make to set up users: the command that does the same}
-_COMMANDS: Mapping[str, str] = {
-    "add-user": "`dynafs key create NAME --id USER --secret-stdin`",
-    "add-service-account": "`dynafs key create NAME --allow BUCKET=read,write`",
-    "user-info": "`dynafs key show KEY`",
-    "list-users": "`dynafs key list`",
-    "add-canned-policy": "`dynafs key policy set KEY FILE`",
-    "attach": _ATTACH,
-    "set-user-or-group-policy": _ATTACH,
-}
-_ALL_COMMANDS = "`dynafs key`, `dynafs quota`, `dynafs ring` and /metrics"
 _ELEMENT_NAME = re.compile(r"[A-Za-z0-9._-]+")
 
 
-async def check_is_s3(services: Services, request: S3Request) -> None:
-    """Raise S3Error for a request to one of MinIO's other APIs.
+async def is_admin_call(services: Services, request: S3Request) -> bool:
+    """Return whether a request is for MinIO's admin API. Raise S3Error for one to its other APIs.
 
     Those are authenticated in other ways, so this check comes before that of the signature.
     """
@@ -47,18 +35,20 @@ async def check_is_s3(services: Services, request: S3Request) -> None:
     for name in request.query:
         if name in operations:
             raise S3Error("NotImplemented", operations[name])
-    if not request.is_virtual_hosted and _API_PATH.match(request.path) and not await _names_file(services, request):
-        command = _COMMANDS.get(request.path.rpartition("/")[2], _ALL_COMMANDS)
+    if request.is_virtual_hosted or not _API_PATH.match(request.path) or await _names_file(services, request):
+        return False
+    if not request.path.startswith("/minio/admin/"):
         raise S3Error(
             "NotImplemented",
-            f"this is dynafs, which lacks MinIO's admin and metrics APIs; use {command}, and import existing users "
-            "and policies with `dynafs key import-minio`",
+            "this is dynafs, which lacks MinIO's KMS and metrics APIs; use `dynafs encryption` and /metrics",
         )
+    return True
 
 
 async def _names_file(services: Services, request: S3Request) -> bool:
     """Return whether a path of MinIO's APIs is meant as a file in a bucket of that name."""
-    if "madmin-go" in request.headers.get("User-Agent", ""):
+    # Unlike S3 clients, those of the admin API sign with an empty region.
+    if "madmin-go" in request.headers.get("User-Agent", "") or "//s3/" in request.headers.get("Authorization", ""):
         return False
     try:
         await services.buckets.find(API_BUCKET)

@@ -20,14 +20,14 @@ from dynafs.http.pipeline.exchange import Exchange
 from dynafs.http.pipeline.ready import ReadyResponse
 from dynafs.http.pipeline.request import OBJECTS, ClientRequest, Frontend, GeneralPathNeeded, Request
 from dynafs.http.responses import sandbox_fields
-from dynafs.http.s3 import sts
+from dynafs.http.s3 import minio_admin, sts
 from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.call import S3Call
 from dynafs.http.s3.errors import S3, error_parts
 from dynafs.http.s3.fast_path import S3FastPath
 from dynafs.http.s3.forms import FormUploads, is_form
 from dynafs.http.s3.hosts import BucketHosts
-from dynafs.http.s3.minio import API_BUCKET, check_is_s3
+from dynafs.http.s3.minio import API_BUCKET, is_admin_call
 from dynafs.http.s3.parsing import S3Request, parse_request
 from dynafs.http.s3.permissions import access_of
 from dynafs.http.s3.probes import is_probe, probe_response, wait_for_start
@@ -65,6 +65,7 @@ class S3Server:
         self._hosts = BucketHosts.of(self._settings)
         self._forms = FormUploads(services, own.exchange, own.callers)
         self._sts = sts.StsEndpoint(services, own.exchange, self._authenticator)
+        self._admin = minio_admin.AdminEndpoint(services, own.exchange, self._authenticator)
         http = services.settings.http
         requests = own.exchange.requests
         frontend = Frontend(S3, self._refuse, self._completed)
@@ -134,8 +135,8 @@ class S3Server:
             request.page_fields = await self._pages.fields_for(parsed.headers, request.method, parsed.bucket)
             if request.is_fast and not "".join(request.page_fields.values()).isprintable():
                 raise GeneralPathNeeded  # only aiohttp sends such headers, and a write cannot fall back later
-        if parsed.query or parsed.bucket == API_BUCKET:
-            await check_is_s3(self._services, parsed)
+        if (parsed.query or parsed.bucket == API_BUCKET) and await is_admin_call(self._services, parsed):
+            return await self._admin.answer(request.general, parsed)
         if not parsed.bucket and parsed.method == "POST":
             request.kind = "STS"
             return await self._sts.answer(request.general, parsed)
@@ -151,6 +152,8 @@ class S3Server:
     def _refuse(self, request: Request, error: DynafsError) -> web.StreamResponse:
         if request.dialect is sts.STS:
             return sts.error_response(error, request.request_id)
+        if request.dialect is minio_admin.MINIO_ADMIN:
+            return minio_admin.error_response(error, request.request_id)
         path = request.raw_path.partition("?")[0]
         hint = way_to_console(self._services.settings, path, request.headers)
         status, fields, body = error_parts(error, path, request.request_id, request.host_bucket, hint)

@@ -1,5 +1,7 @@
 """MinIO's extensions are honoured or refused with 501, and health probes work on the S3 port."""
 
+import json
+
 import aiohttp
 import pytest
 
@@ -24,8 +26,7 @@ REFUSED = [
     ("PUT", "/aaa/k", {"X-Minio-Source-Etag": "abc"}),
     ("DELETE", "/aaa/k", {"X-Minio-Force-Delete": "true"}),
     ("DELETE", "/aaa", {"X-Minio-Force-Delete": "true"}),
-    ("GET", "/minio/admin/v3/info", {}),
-    ("PUT", "/minio/admin/v3/set-bucket-quota?bucket=aaa", {}),
+    ("GET", "/minio/admin/v3/top/locks", {}),
     ("GET", "/minio/kms/v1/status", {}),
     ("GET", "/minio/v2/metrics/cluster", {}),
 ]
@@ -47,21 +48,6 @@ async def test_extensions_are_refused_and_change_nothing(two_buckets):
     statuses = {str(one): (await signed("v4", *one).send(server.url)).status for one in REFUSED}
     assert statuses == dict.fromkeys(statuses, 501)
     assert (await s3.get_object(Bucket="aaa", Key="k"))["Body"] == b"aaa"
-
-
-@pytest.mark.parametrize(
-    ("method", "call", "command"),
-    [
-        ("PUT", "add-user?accessKey=app", "dynafs key create NAME --id USER"),
-        ("GET", "user-info?accessKey=app", "dynafs key show"),
-        ("POST", "idp/builtin/policy/attach", "dynafs key allow"),
-        ("PUT", "set-user-or-group-policy?policyName=readwrite&userOrGroup=app", "dynafs key allow"),
-    ],
-)
-async def test_admin_calls_name_the_command_that_does_the_same(own, method, call, command):
-    server, _ = own
-    answer = await signed("v4", method, f"/minio/admin/v3/{call}").send(server.url)
-    assert (answer.status, command in answer.body.decode()) == (501, True)
 
 
 async def test_a_fan_out_form_is_refused(own):
@@ -137,7 +123,7 @@ async def test_buckets_may_have_the_names_of_probes(two_buckets, monkeypatch):
         assert (probe.status, probe.body) == (200, b"")
     admin = signed("v4", "GET", "/minio/admin/v3/info", {"User-Agent": "MinIO (linux; amd64) madmin-go/3.0.70"})
     refused = await admin.send(server.url)
-    assert (refused.status, b"dynafs key import-minio" in refused.body) == (501, True)
+    assert (refused.status, json.loads(refused.body)["Code"]) == (403, "AccessDenied")
 
     for bucket in ("minio", "readyz"):
         await s3.put_bucket_acl(Bucket=bucket, ACL="public-read")

@@ -1,0 +1,65 @@
+"""Refuses the policies that MinIO's admin API refuses. Those that MinIO has stored are read without this check."""
+
+import re
+from fnmatch import fnmatchcase
+
+import msgspec
+
+from dynafs.core.access.minio.documents import MinioPolicy, MinioStatement, read_user_policy
+from dynafs.core.access.minio.statements import ARN
+from dynafs.core.access.minio.translation import texts_of, translate
+from dynafs.core.access.policy.action_names import S3_ACTIONS
+from dynafs.errors import PolicyInvalid
+
+VERSION = "2012-10-17"
+NOTES_MAX = 20
+_ONLY_AMAZONS = re.compile(
+    "Acl|CORS|AccessPoint|Job|StorageLens|Website|Torrent|PublicAccessBlock|Owner|Logging|RequestPayment|MetadataTable"
+    "|Resource|Accelerate|Analytics|IntelligentTiering|Inventory|Metrics|(Initiate|Pause)Replication"
+)
+_ONLY_MINIOS = (
+    "DeleteBucketCors", "ForceDeleteBucket", "GetBucketCors", "HeadBucket", "ListenNotification", "PutBucketCors",
+    "PutObjectFanOut", "ResetBucketReplicationState",
+)  # fmt: skip
+_S3_ACTIONS = [one for one in S3_ACTIONS if not _ONLY_AMAZONS.search(one)] + [f"s3:{one}" for one in _ONLY_MINIOS]
+#: These need no resource. Their names are not checked, since only `admin:*` gives a permission.
+_OTHER_ACTION = re.compile(r"(admin|kms|sts):(\*|[A-Za-z]+)")
+
+
+def check_user_policy(document: bytes, *, is_named: bool) -> tuple[str, list[str]]:
+    """Return the text of a policy, and notes on where it is narrower here. Raises PolicyInvalid.
+
+    is_named: if not, it is for a service account, and may be blank. The text is then empty.
+    """
+    text, statements = read_user_policy(document)
+    try:
+        version = {name.lower(): value for name, value in msgspec.json.decode(text).items()}.get("version")
+    except msgspec.DecodeError as error:  # it is stricter, as are the clients that read the policy back
+        raise PolicyInvalid(str(error)) from None
+    if version != VERSION and (version or is_named):
+        raise PolicyInvalid(f"use the version {VERSION}", ["Version"])
+    if is_named and not statements:
+        raise PolicyInvalid("it needs at least one", ["Statement"])
+    notes: list[str] = []
+    for index, given in enumerate(statements):
+        if problem := _problem_of(given):
+            raise PolicyInvalid(problem, ["Statement", index])
+        if texts_of(given.action) != ["admin:*"] or given.condition:
+            translate(given.sid, MinioPolicy([given]), notes.append)
+    return text if version or statements else "", list(dict.fromkeys(notes))[:NOTES_MAX]
+
+
+def _problem_of(given: MinioStatement) -> str:
+    actions = texts_of(given.action)
+    if others := {found[1] for found in map(_OTHER_ACTION.fullmatch, actions) if found}:
+        is_mixed = len(others) > 1 or not all(map(_OTHER_ACTION.fullmatch, actions))
+        return f"{min(others)}: actions need a statement of their own" if is_mixed else ""
+    for action in actions:
+        if not any(fnmatchcase(one, action.replace("[", "[[]")) for one in _S3_ACTIONS):
+            return f"MinIO has no action {action[:100]!r}"
+    if bool(given.resource) == bool(given.not_resource) and actions != ["*"]:
+        return "it needs either Resource or NotResource"
+    for resource in texts_of(given.resource or given.not_resource):
+        if resource != "*" and not re.match(f"{ARN}[^/]", resource):
+            return f"{resource[:100]!r} is no resource; use {ARN}BUCKET or {ARN}BUCKET/KEY"
+    return ""

@@ -1,0 +1,145 @@
+"""Named policies, and who has them."""
+
+import json
+from contextlib import suppress
+
+from msgspec import Raw
+
+from dynafs.core.access import AccessKey
+from dynafs.core.access.key import FIRST_KEY_NAME, ROOT_KEY
+from dynafs.core.access.minio.policy_checks import VERSION, check_user_policy
+from dynafs.core.access.teams.records import BUILT_IN, POLICY_PREFIX, group_id, kind_of, name_of, policy_id
+from dynafs.core.access.teams.roster import Roster
+from dynafs.errors import NotFound, RequestInvalid
+from dynafs.http.s3.call import iso_time
+from dynafs.http.s3.minio_admin.call import AdminCall, Body
+from dynafs.http.s3.minio_admin.errors import AdminError
+from dynafs.http.s3.minio_admin.users import require_user
+
+
+class _Association(Body):
+    policies: list[str]
+    user: str = ""
+    group: str = ""
+
+
+async def add_policy(call: AdminCall) -> None:
+    """Create or replace a named policy, with MinIO's meaning."""
+    text, notes = check_user_policy(call.data, is_named=True)
+    call.audit(policy=json.loads(text), narrowed=notes)
+    await call.services.teams.put_policy(call.value("name"), text, from_minio=True)
+
+
+async def remove_policy(call: AdminCall) -> None:
+    """Remove a named policy, if there is one."""
+    with suppress(NotFound):
+        await call.services.teams.remove_policy(call.value("name"))
+
+
+async def show_policy(call: AdminCall) -> object:
+    """Show a named policy as it was sent; for newer clients, with its name and times."""
+    policy = await call.services.key_records.require(policy_id(call.value("name")))
+    if call.value("v") != "2":
+        return Raw(policy.policy)
+    times = {"CreateDate": policy.created_unix_ms, "UpdateDate": policy.changed_unix_ms}
+    shown_times = {name: iso_time(unix_ms) for name, unix_ms in times.items() if unix_ms}
+    return {"PolicyName": name_of(policy.id), "Policy": Raw(policy.policy), **shown_times}
+
+
+async def list_policies(call: AdminCall) -> object:
+    """Show all named policies."""
+    roster = await call.services.teams.roster(POLICY_PREFIX)
+    return {name: Raw(one.policy) for name, one in roster.named("policy").items()}
+
+
+async def set_policies(call: AdminCall) -> None:
+    """Replace all named policies of a user or a group."""
+    name = call.value("userOrGroup")
+    holder_id = group_id(name) if call.value("isGroup") == "true" else (await require_user(call, name)).id
+    wanted = filter(None, map(str.strip, call.value("policyName").split(",")))
+    await call.services.teams.change_policies(holder_id, attach=wanted, detaches_others=True)
+
+
+async def attach(call: AdminCall) -> object:
+    """Give policies to a user or a group."""
+    holder_id, names = await _association(call)
+    changes = await call.services.teams.change_policies(holder_id, attach=names)
+    return _applied(call, "policiesAttached", changes.attached)
+
+
+async def detach(call: AdminCall) -> object:
+    """Take policies from a user or a group."""
+    holder_id, names = await _association(call)
+    changes = await call.services.teams.change_policies(holder_id, detach=names)
+    return _applied(call, "policiesDetached", changes.detached)
+
+
+async def _association(call: AdminCall) -> tuple[str, list[str]]:
+    given = call.body(_Association)
+    call.audit(user=given.user, group=given.group, policies=given.policies)
+    if bool(given.user) == bool(given.group) or not given.policies:
+        raise RequestInvalid("body", "name at least one policy, and either a user or a group")
+    return group_id(given.group) if given.group else (await require_user(call, given.user)).id, given.policies
+
+
+def _applied(call: AdminCall, field: str, names: list[str]) -> object:
+    if not names:
+        raise AdminError(400, "XMinioAdminPolicyChangeAlreadyApplied", "the policy change is already in effect")
+    return {field: names, "updatedAt": iso_time(call.services.clock.wall_ms())}
+
+
+async def list_entities(call: AdminCall) -> object:
+    """Show the policies of some users and groups, and the holders of some policies; by default, of all policies."""
+    roster = await call.services.teams.roster()
+    users, groups, policies = (set(call.values(field)) for field in ("user", "group", "policy"))
+    if not (users or groups or policies):
+        policies = set(roster.named("policy"))
+    found = {
+        "timestamp": iso_time(call.services.clock.wall_ms()),
+        "userMappings": [
+            _user_mapping(roster, key)
+            for name, key in roster.named("key").items()
+            if name in users and (roster.policies_of(key) or _group_mappings(roster, roster.groups_of(key)))
+        ],
+        "groupMappings": _group_mappings(
+            roster, {name: one for name, one in roster.named("group").items() if name in groups}
+        ),
+        "policyMappings": [
+            {"policy": name, "users": _names(holders, "key"), "groups": _names(holders, "group")}
+            for name, policy in roster.named("policy").items()
+            if name in policies and (holders := roster.below(policy))
+        ],
+    }
+    return {field: value for field, value in found.items() if value}
+
+
+def _user_mapping(roster: Roster, key: AccessKey) -> dict[str, object]:
+    groups = _group_mappings(roster, roster.groups_of(key))
+    mapping: dict[str, object] = {"user": key.id, "policies": list(roster.policies_of(key)) or None}
+    return mapping | ({"memberOfMappings": groups} if groups else {})
+
+
+def _group_mappings(roster: Roster, groups: dict[str, AccessKey]) -> list[dict[str, object]]:
+    policies = {name: list(roster.policies_of(group)) for name, group in groups.items()}
+    return [{"group": name, "policies": names} for name, names in policies.items() if names]
+
+
+def _names(records: list[AccessKey], kind: str) -> list[str] | None:
+    return [name_of(one.id) for one in records if kind_of(one.id) == kind] or None
+
+
+async def joined_policy(call: AdminCall, user_id: str) -> str:
+    """Return one policy with the statements of all that a user has. It only informs, and leaves out grants."""
+    user = await call.services.key_records.read(user_id)
+    if user_id == ROOT_KEY.id or (user and user.name == FIRST_KEY_NAME):
+        return BUILT_IN[policy_id("consoleAdmin")].policy
+    records = []
+    if user:
+        roster = await call.services.key_records.around(user)
+        holders = [user, *(one for one in roster.groups_of(user).values() if not one.is_disabled)]
+        records = [user, *(one for holder in holders for one in roster.policies_of(holder).values())]
+    statements = []
+    for text in dict.fromkeys(one.policy for one in records if one.policy):
+        listed = {name.lower(): value for name, value in json.loads(text).items()}.get("statement") or []
+        statements += listed if isinstance(listed, list) else [listed]
+    return json.dumps({"Version": VERSION, "Statement": statements})

@@ -1,0 +1,183 @@
+"""Users and groups. A user is a key, unless that is a service account, a role or the root's."""
+
+from contextlib import suppress
+from typing import Literal
+
+from msgspec.structs import replace
+
+from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.core.access import AccessKey, Action, Right, check_secret
+from dynafs.core.access.derived import DerivedKey
+from dynafs.core.access.key import DISABLED_UNIX_MS, FIRST_KEY_NAME, ID_PATTERN, check_new_id
+from dynafs.core.access.teams.records import GROUP_PREFIX, group_id
+from dynafs.core.access.teams.roster import Roster
+from dynafs.errors import Forbidden, NotFound, RequestInvalid
+from dynafs.http.s3.call import iso_time
+from dynafs.http.s3.minio_admin.call import AdminCall, Body
+from dynafs.http.s3.minio_admin.errors import AdminError
+from dynafs.objects.catalog.key_records import RECORDS_AT_ONCE, missing
+
+
+class _NewUser(Body):
+    secret_key: str
+    status: Literal["enabled", "disabled", ""] = ""
+
+
+class _Members(Body):
+    group: str
+    members: list[str] | None = None
+    is_remove: bool = False
+
+
+def can_be_parent(key: AccessKey) -> bool:
+    """Return whether a key is that of a user or of the root."""
+    return not (key.parent or key.trust or key.provider or key.is_anonymous)
+
+
+def _is_user(key: AccessKey) -> bool:
+    # The root's key follows the variables of the start, which would undo a change.
+    return can_be_parent(key) and key.name != FIRST_KEY_NAME
+
+
+def _as_user(key: AccessKey) -> AccessKey:
+    if not _is_user(key):
+        kind = "a service account" if key.parent else "the root's key" if can_be_parent(key) else "no user"
+        raise AdminError(403, "XMinioIAMActionNotAllowed", f"{key.id} is {kind}; see `dynafs key show {key.id}`")
+    return key
+
+
+def checked_id(key_id: str, what: str = "key") -> str:
+    """Return an id that a key can have, unlike those of groups and policies. Raises NotFound."""
+    if not ID_PATTERN.fullmatch(key_id):
+        raise NotFound(what, key_id[:200])
+    return key_id
+
+
+async def require_user(call: AdminCall, user_id: str) -> AccessKey:
+    """Return the key of a user. Raises NotFound, AdminError."""
+    return _as_user(await call.services.key_records.require(checked_id(user_id)))
+
+
+async def _named_user(call: AdminCall) -> AccessKey:
+    key = await call.services.key_records.require(checked_id(call.value("accessKey")))
+    if key.name == FIRST_KEY_NAME:
+        raise missing(key.id)
+    return _as_user(key)
+
+
+async def add_user(call: AdminCall) -> None:
+    """Create a user, or set the secret and the status of one. Users can set only their own secret."""
+    keys = call.services.access_keys
+    given = call.body(_NewUser)
+    user_id = check_new_id(call.value("accessKey"))
+    secret = check_secret(given.secret_key)
+    call.audit(status=given.status)
+    if not call.key.allows(Right.OPERATE):
+        if given.status == "disabled" or user_id != call.key.own_id:
+            raise Forbidden(Right.OPERATE)
+        await call.services.accounts.set_own_secret(call.key, secret)
+        return
+
+    new = AccessKey(id=user_id, created_unix_ms=call.services.clock.wall_ms(), self_service=True)
+
+    def changed(found: AccessKey | None) -> AccessKey:
+        user = _with_status(_as_user(found or new), is_disabled=given.status == "disabled")
+        return user if keys.secret_of(user) == secret else keys.with_secret(user, secret)
+
+    await call.services.effective_keys.confirm_operator(call.key)
+    await keys.change(user_id, changed)
+
+
+async def set_user_status(call: AdminCall) -> None:
+    """Disable or enable a user."""
+    is_disabled = _is_disabled(call)
+    user = _other_than_caller(call, await require_user(call, call.value("accessKey")))
+    await call.services.teams.update(user.id, lambda key: _with_status(_as_user(key), is_disabled=is_disabled))
+
+
+async def remove_user(call: AdminCall) -> None:
+    """Revoke a user with all service accounts."""
+    await call.services.access_keys.revoke(_other_than_caller(call, await _named_user(call)).id)
+
+
+async def show_user(call: AdminCall) -> object:
+    """Show a user to an operator, or to that user."""
+    if isinstance(call.key, DerivedKey) or call.value("accessKey") != call.key.id:
+        await call.access.require(Action.OPERATE)
+    user = await _named_user(call)
+    return _shown(call, user, await call.services.key_records.around(user))
+
+
+async def list_users(call: AdminCall) -> object:
+    """Show all users by id."""
+    roster = await call.services.teams.roster()
+    return {name: _shown(call, key, roster) for name, key in roster.named("key").items() if _is_user(key)}
+
+
+async def update_members(call: AdminCall) -> None:
+    """Add users to a group, which is created if need be, or remove some. Removing none removes an empty group."""
+    teams = call.services.teams
+    given = call.body(_Members)
+    members = sorted(set(given.members or ()))
+    call.audit(group=given.group, members=members, isRemove=given.is_remove)
+    record_id = group_id(given.group)
+    await gather_bounded((require_user(call, one) for one in members), RECORDS_AT_ONCE)
+    if not given.is_remove:
+        await teams.add_members(given.group, members, makes_for_minio=True)
+    elif members:
+        await teams.remove_members(given.group, members)
+    elif (await teams.roster()).below(await call.services.key_records.require(record_id)):
+        raise AdminError(400, "XMinioAdminGroupNotEmpty", f"the group {given.group} has members; remove them first")
+    else:
+        with suppress(NotFound):  # another call has just removed it
+            await teams.remove_group(given.group)
+
+
+async def set_group_status(call: AdminCall) -> None:
+    """Disable or enable a group."""
+    await call.services.teams.set_disabled(group_id(call.value("group")), is_disabled=_is_disabled(call))
+
+
+async def show_group(call: AdminCall) -> object:
+    """Show a group with its members and policies."""
+    group = await call.services.key_records.require(group_id(call.value("group")))
+    roster = await call.services.teams.roster()
+    return {
+        "name": call.value("group"),
+        "status": "disabled" if group.is_disabled else "enabled",
+        "members": [one.id for one in roster.below(group)],
+        "policy": ",".join(roster.policies_of(group)),
+        "updatedAt": iso_time(group.created_unix_ms),
+    }
+
+
+async def list_groups(call: AdminCall) -> object:
+    """List the names of all groups."""
+    return list((await call.services.teams.roster(GROUP_PREFIX)).named("group"))
+
+
+def _is_disabled(call: AdminCall) -> bool:
+    if call.value("status") not in ("enabled", "disabled"):
+        raise RequestInvalid("status", "use enabled or disabled")
+    return call.value("status") == "disabled"
+
+
+def _with_status(user: AccessKey, *, is_disabled: bool) -> AccessKey:
+    expires_unix_ms = 0 if user.expires_unix_ms == DISABLED_UNIX_MS else user.expires_unix_ms
+    return replace(user, is_disabled=is_disabled, expires_unix_ms=expires_unix_ms)
+
+
+def _other_than_caller(call: AdminCall, user: AccessKey) -> AccessKey:
+    if user.id == call.key.id:
+        raise AdminError(403, "XMinioIAMActionNotAllowed", "this would lock the caller out; use another operator's key")
+    return user
+
+
+def _shown(call: AdminCall, user: AccessKey, roster: Roster) -> dict[str, object]:
+    shown = {
+        "policyName": ",".join(roster.policies_of(user)),
+        "status": "disabled" if user.rejection(call.services.clock.wall_ms()) else "enabled",
+        "memberOf": list(roster.groups_of(user)),
+        "updatedAt": iso_time(user.created_unix_ms),
+    }
+    return {name: value for name, value in shown.items() if value}
