@@ -18,7 +18,7 @@ MOVED = {
 _REGROUPED = {
     ("cli.minio", "core.access.minio"): "conditions statements translation",
     ("cli.minio", "from_minio"): "importing",
-    ("cli.minio", "from_minio.users"): "archive intersection keys roles",
+    ("cli.minio", "from_minio.users"): "archive keys roles",
     ("cli.nodes", "launch"): (
         "advice chosen_host enrollment errors habits idle_cores imported installed interpreter kept_login loop_watch "
         "machine managed memory origins own_ports provisioning seat serving shared_disks start_check supervised "

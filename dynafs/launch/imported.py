@@ -144,7 +144,8 @@ async def _follow(data: Path, stores: Sequence[Path], services: Services) -> Non
 
 async def _lead(stores: Sequence[Path], services: Services) -> None:
     status = services.status
-    while status.is_starting:  # noqa: ASYNC110
+    # The root key must exist before its service accounts.
+    while status.is_starting or status.is_provisioning:  # noqa: ASYNC110
         await asyncio.sleep(POLL_S)
     state = await asyncio.to_thread(read_state, stores)
     assert state is not None

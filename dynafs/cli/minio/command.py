@@ -1,24 +1,30 @@
 """`dynafs key import-minio`."""
 
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, NoReturn
 
 import msgspec
 import typer
+from msgspec.structs import replace
 
-from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec
+from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Place, Spec, SpecOutcome
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import out
+from dynafs.client import DynafsClient
 from dynafs.config.user_files import user_path
 from dynafs.core.access.missing_buckets import NO_BUCKET
+from dynafs.errors import ServerRefused
 from dynafs.from_minio.users.archive import ArchiveInvalid, read_archive
 from dynafs.from_minio.users.keys import KeyImport
 from dynafs.from_minio.users.roles import RoleImport
+from dynafs.from_minio.users.updates import Update
+
+_KINDS = {"keys": "key", "roles": "role", "groups": "group", "policies": "policy"}
 
 
 class Report(msgspec.Struct, frozen=True):
-    """The ids of keys and roles, grouped by the outcome of their import.
+    """The ids of keys and roles, "group NAME" and "policy NAME", grouped by the outcome of their import.
 
     skipped: the ids that were not imported, each with the reason.
     notes: what needs the operator's attention, by subject.
@@ -45,10 +51,13 @@ def import_minio(
     with_roles: Annotated[
         bool, typer.Option("--roles", help="Also make each policy a role for users of OpenID Connect.")
     ] = False,
+    overwrite: Annotated[
+        bool, typer.Option("--overwrite", help="Also make the changes that may let an imported key do more than now.")
+    ] = False,
 ) -> None:
-    """Import MinIO's users and service accounts, with their secrets and policies.
+    """Import MinIO's users, service accounts, groups and policies.
 
-    Lists what has no equivalent, and exits with 1 if a key or role was skipped. Run it again to update them.
+    Lists what has no equivalent, and exits with 1 if something was skipped. Run it again to update them.
     """
     try:
         archive = read_archive(path)
@@ -56,37 +65,76 @@ def import_minio(
         fail(f"{path}: {error}", EXIT_USAGE)
     except OSError as error:
         fail(message_of(error), EXIT_USAGE)
-    existing = {key.id: key.name for key in connection.talk(lambda client: client.keys())}
-    wanted = KeyImport(archive, existing, root_user)
-    spec = Spec(access_keys=wanted.keys)
+    cluster = connection.talk(lambda client: client.export_spec())
+    wanted = KeyImport(archive, cluster, root_user)
     if with_roles:
-        roles = RoleImport(archive, existing)
-        spec = Spec(access_keys=wanted.keys, roles=roles.roles)
+        roles = RoleImport(archive, cluster, root_user)
+        wanted.spec = replace(wanted.spec, roles=roles.roles)
         wanted.skipped |= roles.skipped
         for subject, notes in roles.notes.items():
             wanted.notes.setdefault(subject, set()).update(notes)
     else:
         wanted.note_policies_for_roles()
-    if len(msgspec.json.encode(spec)) > SPEC_SIZE_BYTES_MAX:
+    if len(msgspec.json.encode(wanted.spec)) > SPEC_SIZE_BYTES_MAX:
         fail(f"{path}: the keys and their policies exceed {SPEC_SIZE_BYTES_MAX >> 20} MiB together", EXIT_USAGE)
-    outcome = connection.talk(lambda client: client.apply_spec(spec, dry_run=dry_run))
-    for warning in outcome.warnings:
-        if warning.message.startswith(NO_BUCKET):
-            continue  # a move copies the buckets after the keys
-        subject = f"{'role' if warning.at[0] == 'roles' else 'key'} {warning.at[1]}"
-        wanted.notes.setdefault(subject, set()).add(warning.message)
-    changed = {str(one.at[1]) for one in outcome.changes}
-    report = Report(
-        is_dry_run=dry_run,
-        created=sorted(changed - existing.keys()),
-        updated=sorted(changed & existing.keys()),
-        unchanged=sorted({*wanted.keys, *(spec.roles or ())} - changed),
-        skipped=wanted.skipped,
-        notes={subject: sorted(notes) for subject, notes in sorted(wanted.notes.items())},
-    )
+    outcome = _checked(connection, cluster, wanted.spec, overwrite=overwrite)
+    if not dry_run:
+        outcome = replace(outcome, changes=connection.talk(lambda client: client.apply_spec(wanted.spec)).changes)
+    report = _report_of(cluster, wanted, outcome, is_dry_run=dry_run)
     connection.show(report, _print_report)
     if report.skipped:
         raise typer.Exit(EXIT_REFUSED)
+
+
+def _checked(connection: Connection, cluster: Spec, spec: Spec, *, overwrite: bool) -> SpecOutcome:
+    """Return the outcome of a dry run, or exit if the import must not be made."""
+    update = Update(cluster, spec)
+    if conflicts := list(update.conflicts()):
+        _refuse(conflicts, "use another name for each of these, in MinIO or in dynafs")
+    outcome = connection.talk(lambda client: _dry_run(client, spec))
+    new_secrets = {str(one.at[1]) for one in outcome.changes if one.at[0] == "keys" and one.at[2:] == ("secret",)}
+    if not overwrite and (gains := list(update.gains(new_secrets))):
+        _refuse(gains, "these changes may give keys more, or undo changes made in dynafs; --overwrite makes them")
+    return outcome
+
+
+async def _dry_run(client: DynafsClient, spec: Spec) -> SpecOutcome:
+    try:
+        return await client.apply_spec(spec, dry_run=True)
+    except ServerRefused as error:
+        if "unknown field" in error.message:
+            error.message = "this node's release has no groups or service accounts; upgrade all nodes, then import"
+        raise
+
+
+def _refuse(lines: list[str], advice: str) -> NoReturn:
+    fail(f"nothing is imported: {advice}", EXIT_REFUSED, lines)
+
+
+def _report_of(cluster: Spec, wanted: KeyImport, outcome: SpecOutcome, *, is_dry_run: bool) -> Report:
+    for warning in outcome.warnings:
+        if not warning.message.startswith(NO_BUCKET):  # a move copies the buckets after the keys
+            subject = f"{_KINDS[str(warning.at[0])]} {warning.at[1]}"
+            wanted.notes.setdefault(subject, set()).add(warning.message)
+    changed = {_label(one.at) for one in outcome.changes}
+    existing = _labels(cluster)
+    return Report(
+        is_dry_run=is_dry_run,
+        created=sorted(changed - existing),
+        updated=sorted(changed & existing),
+        unchanged=sorted(_labels(wanted.spec) - changed - wanted.skipped.keys()),
+        skipped=wanted.skipped,
+        notes={subject: sorted(notes) for subject, notes in sorted(wanted.notes.items())},
+    )
+
+
+def _label(at: Place) -> str:
+    return str(at[1]) if at[0] in ("keys", "roles") else f"{_KINDS[str(at[0])]} {at[1]}"
+
+
+def _labels(spec: Spec) -> set[str]:
+    tables = {"keys": spec.access_keys, "roles": spec.roles, "groups": spec.groups, "policies": spec.policies}
+    return {_label((kind, name)) for kind, table in tables.items() for name in table or ()}
 
 
 def _print_report(report: Report) -> None:

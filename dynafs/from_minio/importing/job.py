@@ -13,10 +13,10 @@ from msgspec.structs import replace
 
 from dynafs import __version__
 from dynafs.api.spec import Spec
-from dynafs.core.access.key import ROOT_KEY
+from dynafs.core.access.key import FIRST_KEY_NAME, ROOT_KEY
 from dynafs.core.files.bucket_fields import CREATED
 from dynafs.core.files.versioning import Versioning
-from dynafs.errors import DynafsError
+from dynafs.errors import DynafsError, NotFound
 from dynafs.errors.counts import counted
 from dynafs.errors.messages import message_of
 from dynafs.from_minio.importing.changes import ChangeCheck, changes_in, survey_as_imported
@@ -28,6 +28,7 @@ from dynafs.from_minio.importing.room import Room, full_disk_refusal
 from dynafs.from_minio.importing.server_plan import Root
 from dynafs.from_minio.importing.state import IMPORTER, ImportState, read_state, traces_in, write_state
 from dynafs.from_minio.importing.survey import Finding, PlannedObject, Survey, open_volume
+from dynafs.from_minio.users.keys import is_same_key
 from dynafs.from_minio.volume import Volume
 from dynafs.from_minio.volume.first_choice import FirstVolume
 from dynafs.local.observe.events import get_logger
@@ -103,7 +104,8 @@ class ImportJob:
             elif state.importer < IMPORTER:
                 await self._take_over(survey)
             self._check_unchanged(survey)
-            await self._apply(Spec({name: one.first_spec for name, one in survey.buckets.items()}, survey.keys))
+            await self._apply(Spec({name: one.first_spec for name, one in survey.buckets.items()}))
+            await self._apply_users(survey.server.users)
             ledger = await self._copy(survey, report, is_resumed=bool(state.fingerprint))
             for line in survey.accounts.lines():
                 report.say(line)
@@ -196,6 +198,19 @@ class ImportJob:
             # Otherwise `--at` would take all earlier history for lost.
             await patiently(partial(self._services.versioning.change, name, partial(_enabled_since, since_ms)))
         await self._apply(Spec({name: plan.spec for name, plan in survey.buckets.items()}))
+
+    async def _apply_users(self, spec: Spec) -> None:
+        """An earlier attempt may have had other root variables, or an earlier release. No client has used its keys."""
+        present = (await patiently(self._services.provisioner.export)).access_keys
+        keys = dict(spec.access_keys)
+        roots = [key_id for key_id, key in present.items() if key.name == FIRST_KEY_NAME and key_id not in keys]
+        for key_id, key in spec.access_keys.items():
+            if roots and key.parent and key.parent not in keys and key.parent not in roots:
+                keys[key_id] = replace(key, parent=roots[0])
+            if key_id in present and not is_same_key(present[key_id], keys[key_id].parent or ""):
+                with suppress(NotFound):
+                    await patiently(partial(self._services.access_keys.revoke, key_id))
+        await self._apply(replace(spec, access_keys=keys))
 
     async def _apply(self, spec: Spec) -> None:
         provisioner = self._services.provisioner

@@ -11,7 +11,7 @@ from dynafs.from_minio.importing.report import Report
 from dynafs.from_minio.importing.server_record import Digests, ServerRecord, digest_of, record_of
 from dynafs.from_minio.importing.server_settings import origins_in, report_settings
 from dynafs.from_minio.importing.silo import SiloMarks
-from dynafs.from_minio.importing.users import NO_USERS, archive_of, keys_of
+from dynafs.from_minio.importing.users import NO_USERS, archive_of, spec_of
 from dynafs.from_minio.volume import Unreadable, Volume
 from dynafs.from_minio.volume.settings import config_document, plain_document
 
@@ -54,7 +54,7 @@ class ServerPlan:
             users = archive_of(in_force, marks.deleted)
         except Unreadable as error:  # any one of the files might have a Deny
             report.refuse("all users", str(error))
-        self.keys = keys_of(users, root.user, report)
+        self.users = spec_of(users, root.user, report)
         self.record = record_of(origins, files, in_force)
         _report_other_files(volume, report)
 

@@ -79,7 +79,7 @@ class Survey:
         self.version_count = self.size_bytes = 0
         self._check_drives()
         self.server = ServerPlan(volume, root, report)
-        self.keys = self.server.keys
+        self.keys = self.server.users.access_keys
         self.buckets = {name: self._plan_bucket(name) for name, is_bucket in self._folders.items() if is_bucket}
 
     @property

@@ -1,14 +1,15 @@
 """Puts the users of MinIO's volume into the form of an export, which `KeyImport` translates."""
 
+import json
 from collections.abc import Collection
 from datetime import datetime
 from typing import Annotated, Any, TypeVar
 
 import msgspec
 
-from dynafs.api.spec import KeySpec
+from dynafs.api.spec import KeySpec, Spec
 from dynafs.core.access.key import FIRST_KEY_ID, FIRST_KEY_NAME
-from dynafs.core.access.minio.documents import MinioPolicy, MinioStatement
+from dynafs.core.access.teams.records import BUILT_IN, name_of
 from dynafs.from_minio.importing.iam_files import (
     ACCOUNTS,
     GROUPS,
@@ -25,19 +26,12 @@ from dynafs.from_minio.importing.iam_files import (
 from dynafs.from_minio.importing.report import Report
 from dynafs.from_minio.users.archive import Archive, Attachment, Group, ServiceAccount, User
 from dynafs.from_minio.users.keys import KeyImport
+from dynafs.from_minio.users.policies import Document
 from dynafs.from_minio.volume import Unreadable
 
 T = TypeVar("T")
 DEFAULT_ROOT = "minioadmin"
 NO_USERS = Archive({}, {}, {}, {}, {}, {}, {})
-#: The S3 actions of the policies that MinIO has without storing them.
-_BUILT_IN = {
-    "consoleAdmin": ["s3:*"],
-    "readwrite": ["s3:*"],
-    "readonly": ["s3:GetBucketLocation", "s3:GetObject"],
-    "writeonly": ["s3:PutObject"],
-    "diagnostics": [],
-}
 
 
 class _Credentials(msgspec.Struct, rename="camel"):
@@ -45,6 +39,7 @@ class _Credentials(msgspec.Struct, rename="camel"):
     status: str = "on"
     parent_user: str = ""
     name: str = ""
+    description: str = ""
     expiration: Annotated[datetime, msgspec.Meta(tz=True)] | None = None
 
 
@@ -57,26 +52,13 @@ class _Claims(msgspec.Struct):
     policy: bytes = msgspec.field(name="sessionPolicy", default=b"")
 
 
-class _StoredPolicy(msgspec.Struct, rename="pascal"):
-    """Old releases store the document itself."""
-
-    policy: MinioPolicy | None = None
-    statement: list[MinioStatement] | None = None
-
-
 def archive_of(documents: Documents, deleted: Collection[Key]) -> Archive:
     """Return all users, groups and policies. Raises Unreadable."""
     users = _table(documents, USERS, _Identity)
     accounts = _table(documents, ACCOUNTS, _Identity)
-    policies = {
-        name: MinioPolicy([MinioStatement("Allow", action=actions, resource="arn:aws:s3:::*")] if actions else [])
-        for name, actions in _BUILT_IN.items()
-        if (POLICIES, name) not in deleted
-    }
-    for name, stored in _table(documents, POLICIES, _StoredPolicy).items():
-        if stored.policy is None and stored.statement is None:
-            raise Unreadable(f"the policy {name} has no statements")
-        policies[name] = stored.policy or MinioPolicy(stored.statement)
+    built_in = {name_of(one.id): json.loads(one.policy) for one in BUILT_IN.values()}
+    policies = {name: document for name, document in built_in.items() if (POLICIES, name) not in deleted}
+    policies |= {name: _policy(name, stored) for (table, name), stored in documents.items() if table == POLICIES}
     return Archive(
         {name: User(one.credentials.status, one.credentials.secret_key) for name, one in users.items()},
         {name: _account(name, one.credentials, claims_of(documents[ACCOUNTS, name])) for name, one in accounts.items()},
@@ -88,27 +70,29 @@ def archive_of(documents: Documents, deleted: Collection[Key]) -> Archive:
     )
 
 
-def keys_of(archive: Archive, root_user: str, report: Report) -> dict[str, KeySpec]:
-    """Return the access keys that the users become.
+def spec_of(archive: Archive, root_user: str, report: Report) -> Spec:
+    """Return the keys, groups and named policies that the users become.
 
     root_user: the id in MINIO_ROOT_USER, or empty if that is not set.
     """
-    wanted = KeyImport(archive, {root_user or FIRST_KEY_ID: FIRST_KEY_NAME}, root_user or DEFAULT_ROOT)
-    for key_id, reason in wanted.skipped.items():
-        holder = archive.accounts.get(key_id)
+    root_key = root_user or FIRST_KEY_ID
+    cluster = Spec(access_keys={root_key: KeySpec(name=FIRST_KEY_NAME)})
+    wanted = KeyImport(archive, cluster, root_user or DEFAULT_ROOT, root_key)
+    for name, reason in wanted.skipped.items():
+        holder = archive.accounts.get(name)
         if holder and holder.parent not in (*archive.users, root_user or DEFAULT_ROOT):
-            report.refuse(f"key {key_id}", f"its parent {holder.parent} is neither a user nor MINIO_ROOT_USER")
-        elif key_id == (root_user or FIRST_KEY_ID):
-            report.refuse(f"key {key_id}", "the administrator has this id; set MINIO_ROOT_USER to another")
+            report.refuse(f"key {name}", f"its parent {holder.parent} is neither a user nor MINIO_ROOT_USER")
+        elif name == root_key:
+            report.refuse(f"key {name}", "the administrator has this id; set MINIO_ROOT_USER to another")
         else:
-            report.refuse(f"key {key_id}", reason)
+            report.refuse(f"key {name}" if holder or name in archive.users else name, reason)
     for subject, notes in sorted(wanted.notes.items()):
         for note in sorted(notes):
             report.note(subject, note)
     if not root_user:
         advice = "set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD to the pair that clients use"
         report.note(f"key {DEFAULT_ROOT}", f"dynafs has no default login; {advice}")
-    return wanted.keys
+    return wanted.spec
 
 
 def _table(documents: Documents, table: str, kind: type[T]) -> dict[str, T]:
@@ -121,11 +105,19 @@ def _table(documents: Documents, table: str, kind: type[T]) -> dict[str, T]:
     return found
 
 
+def _policy(name: str, stored: Document) -> Document:
+    """Old releases store the document itself."""
+    document = stored.get("Policy") or stored
+    if not isinstance(document, dict) or "Statement" not in document:
+        raise Unreadable(f"the policy {name} has no statements")
+    return document
+
+
 def _account(name: str, credentials: _Credentials, token: dict[str, Any]) -> ServiceAccount:
     """A service account's own policy is inside its token."""
     try:
         claims = msgspec.convert(token, _Claims)
-        policy = None if claims.kind == "inherited-policy" else msgspec.json.decode(claims.policy, type=MinioPolicy)
+        policy = None if claims.kind == "inherited-policy" else msgspec.json.decode(claims.policy, type=Document)
     except (ValueError, RecursionError) as error:
         raise Unreadable(f"the policy of the service account {name} cannot be read: {error}") from None
     return ServiceAccount(
@@ -133,6 +125,7 @@ def _account(name: str, credentials: _Credentials, token: dict[str, Any]) -> Ser
         credentials.secret_key,
         parent=credentials.parent_user,
         name=credentials.name,
+        description=credentials.description,
         session_policy=policy,
         expiration=credentials.expiration,
     )

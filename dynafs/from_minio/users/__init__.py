@@ -1,7 +1,7 @@
-"""MinIO's users and service accounts as access keys.
+"""MinIO's users, service accounts, groups and policies as those of dynafs.
 
-They are translated here into a spec, which a node validates as a whole and applies idempotently.
-`core.access.minio` translates its policies, and the report says where they have become narrower.
+They are translated here into a spec, which a node validates as a whole and applies idempotently. Policies keep their
+text and MinIO's meaning, and the report says where they have become narrower.
 
 `tools/dev stress minio` compares the result with a real MinIO.
 
@@ -11,7 +11,5 @@ The import has these limits:
   nothing changes, and the exit code is 2.
 - An id has 3 to 128 ASCII letters, digits and `_-.@+`, and does not begin with `.@+`. A secret has 8 to 128 ASCII
   characters. Any other key is skipped, and the exit code is 1.
-- A key whose policy exceeds 20 KiB or 100 statements is denied everything.
-- A service account's Allow is left out unless it fits into one statement with its parent's, which fails with an
-  overlapping `NotResource`.
+- So is a key beyond the limits of `core.access.teams`, and one that a skipped policy or group would have restricted.
 """

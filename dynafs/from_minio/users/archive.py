@@ -9,7 +9,7 @@ from typing import Annotated, NamedTuple, TypeVar
 import msgspec
 
 from dynafs.config.path_checks import is_file
-from dynafs.core.access.minio.documents import MinioPolicy
+from dynafs.from_minio.users.policies import Document
 
 T = TypeVar("T")
 #: For the archive, and for each file in it after decompression.
@@ -35,7 +35,8 @@ class ServiceAccount(User, kw_only=True):
 
     parent: str
     name: str = ""
-    session_policy: MinioPolicy | None = None
+    description: str = ""
+    session_policy: Document | None = None
     expiration: Annotated[datetime, msgspec.Meta(tz=True)] | None = None
 
 
@@ -64,10 +65,15 @@ class Archive(NamedTuple):
     users: dict[str, User]
     accounts: dict[str, ServiceAccount]
     groups: dict[str, Group]
-    policies: dict[str, MinioPolicy]
+    policies: dict[str, Document]
     user_policies: dict[str, Attachment]
     group_policies: dict[str, Attachment]
     external_users: dict[str, Attachment]
+
+
+def is_enabled(status: str) -> bool:
+    """Return whether the status of a user, a service account or a group says so."""
+    return status in ("enabled", "on")
 
 
 def read_archive(path: Path) -> Archive:
@@ -85,7 +91,7 @@ def read_archive(path: Path) -> Archive:
                 _read(files, "users", dict[str, User]),
                 _read(files, "svcaccts", dict[str, ServiceAccount]),
                 _read(files, "groups", dict[str, Group]),
-                _read(files, "policies", dict[str, MinioPolicy]),
+                _read(files, "policies", dict[str, Document]),
                 _read(files, "user_mappings", dict[str, Attachment]),
                 _read(files, "group_mappings", dict[str, Attachment]),
                 _read(files, "stsuser_mappings", dict[str, Attachment]),

@@ -1,152 +1,193 @@
 """Decides which access keys an export becomes."""
 
 import re
-from collections.abc import Iterable, Mapping
+import secrets
+from collections import Counter
 from datetime import UTC, datetime
 from functools import partial
 
-from dynafs.api.spec import KeySpec
-from dynafs.core.access.key import ANONYMOUS_ID, DISABLED_UNIX_MS, NAME_SIZE_MAX, ROOT_KEY, check_key_id, check_secret
-from dynafs.core.access.minio.statements import Statement, policy_text
-from dynafs.core.access.minio.translation import translate
+from dynafs.api.spec import KeySpec, Spec
+from dynafs.core.access.key import (
+    DISABLED_UNIX_MS,
+    FIRST_KEY_NAME,
+    NAME_SIZE_MAX,
+    ROOT_KEY,
+    SECRET_SIZE_BYTES,
+    check_new_id,
+    check_secret,
+)
+from dynafs.core.access.teams.records import ACCOUNTS_MAX, DESCRIPTION_SIZE_MAX
 from dynafs.errors import PolicyInvalid, RequestInvalid
-from dynafs.from_minio.users.archive import Archive, Attachment, ServiceAccount, User
-from dynafs.from_minio.users.intersection import intersect
+from dynafs.from_minio.users.archive import Archive, ServiceAccount, User, is_enabled
+from dynafs.from_minio.users.policies import effect_of, is_alike, text_of
+from dynafs.from_minio.users.teams import TeamImport
 
-#: Begins the name of every imported key. Other keys are never overwritten.
-MARK = "MinIO: "
-#: dynafs has no disabled keys, but an expired one can be enabled again.
-DISABLED = datetime.fromtimestamp(DISABLED_UNIX_MS / 1000, UTC)
-_BUILT_IN = ("consoleAdmin", "diagnostics", "readonly", "readwrite", "writeonly")
+#: The description of every imported user. Other keys are never overwritten.
+MARK = "Imported from MinIO"
+#: Begins the name of each key that a release before 1.2.0 has imported, with all its permissions in one policy.
+_FLAT_MARK = "MinIO: "
+_NEVER = datetime.fromtimestamp(DISABLED_UNIX_MS / 1000, UTC)
+
+
+def is_same_key(known: KeySpec, parent: str) -> bool:
+    """Return whether a key of the cluster is the imported user with its id, or else an account of this parent."""
+    return (known.parent or "") == parent and bool(parent or known.description == MARK)
 
 
 class KeyImport:
-    """Translates the users and service accounts of an export into access keys.
+    """Translates the users, service accounts, groups and policies of an export.
 
-    skipped: the ids that are not imported, each with the reason.
+    spec: all that is imported.
+    skipped: the ids of keys, and the groups and policies, that are not imported, each with the reason.
     notes: the differences from MinIO, by subject.
     """
 
-    def __init__(self, archive: Archive, existing: Mapping[str, str], root_user: str = "") -> None:
+    def __init__(self, archive: Archive, cluster: Spec, root_user: str = "", root_key: str = "") -> None:
         """Translate the export.
 
-        existing: the names of the cluster's keys, by id.
+        cluster: what dynafs has now.
         root_user: MinIO's root user, which the export does not name.
+        root_key: the key that gets its service accounts, if that has another id.
         """
         self._archive = archive
-        self._existing = existing
+        self._cluster = cluster
         self._root_user = root_user
-        self._translated: dict[str, list[Statement]] = {}
-        self.keys: dict[str, KeySpec] = {}
+        self._root_key = root_key or root_user
+        self._keys: dict[str, KeySpec] = {}
+        self._account_counts = Counter[str]()
         self.skipped: dict[str, str] = {}
         self.notes: dict[str, set[str]] = {}
-        self._attached = {name: _names(one) for name, one in archive.user_policies.items()}
-        self._disabled = {name for name, user in archive.users.items() if not _is_enabled(user.status)}
-        self._flatten_groups()
-        for key_id, holder in sorted({**archive.users, **archive.accounts}.items()):
-            try:
-                self._check(key_id, holder)
-                self.keys[key_id] = self._key(key_id, holder)
-            except RequestInvalid as error:
-                self.skipped[key_id] = error.message
-        for name in sorted({*archive.external_users, *archive.user_policies} - archive.users.keys()):
-            self._note(f"user {name}", "is not imported; for OpenID see --roles, for LDAP `dynafs key create`")
-        for key_id, name in existing.items():
-            if name.startswith(MARK) and key_id not in self.keys:
-                self._note(f"key {key_id}", "remains from an earlier import; remove it with `dynafs key revoke`")
+        self._teams = TeamImport(archive, cluster, self._note)
+        for key_id, holder in (*sorted(archive.users.items()), *sorted(archive.accounts.items())):
+            self._add(key_id, holder)
+        groups = self._teams.groups_with(archive.users.keys() - self.skipped.keys())
+        self.skipped |= self._teams.skipped
+        self.spec = Spec(access_keys=self._keys, policies=self._teams.policies, groups=groups)
+        self._note_absent()
 
     def note_policies_for_roles(self) -> None:
-        """Name the policies that keys cannot carry. The export does not say whether MinIO had an OpenID provider."""
+        """Name the policies that need a role. The export does not say whether MinIO had an OpenID provider."""
         advice = "--roles imports it for users of OpenID Connect"
         for name, policy in self._archive.policies.items():
-            if claims := sorted(set(re.findall(r"jwt:\w+", repr(policy)))):
+            if claims := sorted(set(re.findall(r"jwt:\w+", text_of(policy)))):
                 self._note(f"policy {name}", f"uses {', '.join(claims)}, which no key has; {advice}")
-            elif name not in self._translated and name not in _BUILT_IN:
-                self._note(f"policy {name}", f"belongs to no imported key; {advice}")
 
     def _note(self, subject: str, message: str) -> None:
         self.notes.setdefault(subject, set()).add(message)
 
-    def _flatten_groups(self) -> None:
-        groups = self._archive.groups
-        attachments = self._archive.group_policies
-        for name in attachments.keys() - groups.keys():
-            self._note(f"group {name}", "its members are not in the export, so its policies are not applied")
-        for name, group in groups.items():
-            if not _is_enabled(group.status):
-                self._note(f"group {name}", "is disabled, which in MinIO takes all permissions from its members")
-                self._disabled.update(group.members or ())
-            elif name in attachments:
-                for member in group.members or ():
-                    self._attached.setdefault(member, set()).update(_names(attachments[name]))
+    def _note_absent(self) -> None:
+        archive = self._archive
+        for name in {*archive.external_users, *archive.user_policies} - archive.users.keys():
+            self._note(f"user {name}", "is not imported; for OpenID see --roles, for LDAP `dynafs key create`")
+        parents = {self._root_key, *archive.users}
+        for key_id in self._cluster.access_keys.keys() - {*parents, *archive.accounts}:
+            known = self._cluster.access_keys[key_id]
+            if known.description == MARK or known.parent in parents or _is_flat(known):
+                self._note(f"key {key_id}", "is not in the export, but remains; `dynafs key revoke` removes it")
 
-    def _check(self, key_id: str, holder: User) -> None:
-        """Raise RequestInvalid if a user or service account cannot become a key."""
-        if check_key_id(key_id) in (ANONYMOUS_ID, ROOT_KEY.id):
-            raise RequestInvalid("id", "it is reserved")
-        check_secret(holder.secret_key)
-        if not (name := self._existing.get(key_id, MARK)).startswith(MARK):
-            raise RequestInvalid(
-                "id",
-                f"dynafs has another key with this id, named {name!r}. First make a key with the same permissions "
-                "(`dynafs key create`) and give it to that key's clients and to this shell. Then run "
-                f'`dynafs key revoke {key_id}` and import again; see "A user named admin" in from-minio.md',
-            )
-        if isinstance(holder, ServiceAccount):
-            if holder.parent not in self._archive.users and holder.parent != self._root_user:
-                advice = "if it is MinIO's root user, name it with --root-user"
-                raise RequestInvalid("parent", f"{holder.parent} is not in the export; {advice}")
-            try:
-                check_key_id(holder.parent)
-            except RequestInvalid as error:
-                raise RequestInvalid("parent", error.reason) from None
-
-    def _key(self, key_id: str, holder: User) -> KeySpec:
-        note = partial(self._note, f"key {key_id}")
-        user = holder.parent if isinstance(holder, ServiceAccount) else key_id
-        name = "user"
-        expires = None
-        statements = self._statements_of(user)
-        if isinstance(holder, ServiceAccount):
-            name = f"{holder.name or 'service account'} of {user}"
-            expires = holder.expiration if holder.expiration and holder.expiration > DISABLED else None
-            own = holder.session_policy
-            if own is not None and (own.statement or own.version):
-                statements = intersect(translate(key_id, own, note), statements, user, note)
-        if user in self._disabled or not _is_enabled(holder.status):
-            note(f"is disabled in MinIO, so it is imported as expired; to enable it: dynafs key expire {key_id} never")
-            expires = DISABLED
+    def _add(self, key_id: str, holder: User) -> None:
+        parent = self._parent_of(holder) if isinstance(holder, ServiceAccount) else ""
         try:
-            policy = policy_text(*statements)
-        except PolicyInvalid as error:
-            note(f"is denied everything until you set a policy, as its own cannot be stored: {error.reason}")
-            policy = policy_text(Statement(is_allow=False, origin="too large"))
-        return KeySpec(
-            name=(MARK + name)[:NAME_SIZE_MAX],
-            secret=holder.secret_key,
-            expires=expires,
-            policy=policy,
-            username="" if user == key_id else user,
+            self._check_id(key_id, parent)
+            if isinstance(holder, ServiceAccount):
+                self._check_parent(holder, parent)
+        except RequestInvalid as error:
+            self.skipped[key_id] = error.message
+            return
+        try:
+            check_secret(holder.secret_key)
+            key = self._account(key_id, holder) if isinstance(holder, ServiceAccount) else self._user(key_id, holder)
+        except (RequestInvalid, PolicyInvalid) as error:
+            self.skipped[key_id] = error.message
+            if key_id in self._cluster.access_keys:
+                # It may have lost permissions in MinIO since the last import.
+                self._keys[key_id] = KeySpec(disabled=True)
+                self._note(f"key {key_id}", "cannot be updated, so it is disabled")
+        else:
+            self._keys[key_id] = key
+
+    def _parent_of(self, account: ServiceAccount) -> str:
+        is_of_root = account.parent == self._root_user and account.parent not in self._archive.users
+        return self._root_key if is_of_root else account.parent
+
+    def _check_id(self, key_id: str, parent: str) -> None:
+        """Raise RequestInvalid if an id is invalid or taken."""
+        if check_new_id(key_id) in (self._cluster.roles or ()) or key_id in self._keys:
+            raise RequestInvalid("id", "a role or a user has it")
+        if (known := self._cluster.access_keys.get(key_id)) is None or is_same_key(known, parent):
+            return
+        again = f"run `dynafs key revoke {key_id}` and import again"
+        if _is_flat(known):
+            raise RequestInvalid("id", f"an earlier release has imported it, so it is kept; to update it, {again}")
+        raise RequestInvalid(
+            "id",
+            f"dynafs has another key with this id, named {known.name or key_id!r}. First make a key with the same "
+            "permissions (`dynafs key create`) and give it to that key's clients and to this shell. "
+            f'Then {again}; see "A user named admin" in from-minio.md',
         )
 
-    def _statements_of(self, user: str) -> list[Statement]:
-        if user not in self._archive.users:
-            return [Statement(origin="root")]
-        return [one for name in sorted(self._attached.get(user, ())) for one in self._policy(name)]
+    def _user(self, key_id: str, user: User) -> KeySpec:
+        known = self._cluster.access_keys.get(key_id)
+        return KeySpec(
+            description=MARK,
+            secret=user.secret_key,
+            policies=self._teams.policies_of(key_id),
+            disabled=not is_enabled(user.status),
+            self_service=known is None or bool(known.self_service),
+        )
 
-    def _policy(self, name: str) -> Iterable[Statement]:
-        note = partial(self._note, f"policy {name}")
-        if name not in self._archive.policies:
-            note("is attached but does not exist")
-            return ()
-        if name not in self._translated:
-            self._translated[name] = translate(name, self._archive.policies[name], note)
-        return self._translated[name]
+    def _account(self, key_id: str, account: ServiceAccount) -> KeySpec:
+        note = partial(self._note, f"key {key_id}")
+        known = self._cluster.access_keys.get(key_id, KeySpec())
+        # An empty policy stands for none.
+        policy = text_of(own) if (own := account.session_policy) and any(own.values()) else ""
+        if policy and effect_of(policy, note).admin_actions:
+            note("loses its admin actions, which a service account with a policy never has")
+        if known.policy and known.policy_rules == "minio" and is_alike(policy, known.policy):
+            policy = known.policy
+        name = "" if account.name == FIRST_KEY_NAME else account.name[:NAME_SIZE_MAX]
+        description = account.description[:DESCRIPTION_SIZE_MAX]
+        if (name, description) != (account.name, account.description):
+            note("its name or description is shortened")
+        return KeySpec(
+            name=name,
+            description=description,
+            parent=self._parent_of(account),
+            secret=account.secret_key,
+            expires=account.expiration if account.expiration and account.expiration > _NEVER else None,
+            disabled=not is_enabled(account.status),
+            policy=policy,
+            policy_rules="minio" if policy else "amazon",
+        )
+
+    def _check_parent(self, account: ServiceAccount, parent: str) -> None:
+        """Raise RequestInvalid unless the parent is imported, or is the root's key, and can have another account."""
+        if account.parent in self._archive.users:
+            if parent in self.skipped:
+                raise RequestInvalid("parent", f"{parent} is not imported")
+        elif self._root_user and account.parent == self._root_user:
+            self._add_root()
+        else:
+            advice = "if it is MinIO's root user, name it with --root-user"
+            raise RequestInvalid("parent", f"{parent} is not in the export; {advice}")
+        self._account_counts[parent] += 1
+        if self._account_counts[parent] > ACCOUNTS_MAX:
+            raise RequestInvalid("parent", f"{parent} can have at most {ACCOUNTS_MAX} service accounts")
+
+    def _add_root(self) -> None:
+        """Make a key for the root user, unless the cluster has one. The export lacks its secret."""
+        key_id = check_new_id(self._root_key)
+        known = self._cluster.access_keys.get(key_id)
+        if key_id in (self._cluster.roles or ()) or key_id in self._archive.accounts or (known and known.parent):
+            raise RequestInvalid("parent", f"a role or a service account has the id {key_id}")
+        if known is None and key_id not in self._keys:
+            secret = secrets.token_hex(SECRET_SIZE_BYTES)
+            self._keys[key_id] = KeySpec(
+                name="MinIO's root user", secret=secret, grants=ROOT_KEY.grants, rights=ROOT_KEY.rights
+            )
+            advice = f"if clients use it: `dynafs key set-secret {key_id} --secret-stdin`"
+            self._note(f"key {key_id}", f"is made for the root user's service accounts, with a random secret; {advice}")
 
 
-def _names(attachment: Attachment) -> set[str]:
-    return {one.strip() for one in attachment.policy.split(",")} - {""}
-
-
-def _is_enabled(status: str) -> bool:
-    return status in ("enabled", "on")
+def _is_flat(key: KeySpec) -> bool:
+    return not key.parent and (key.name or "").startswith(_FLAT_MARK)

@@ -1,14 +1,16 @@
 """Turns MinIO's policies into roles. As there, a user of OpenID Connect gets those that the `policy` claim names."""
 
-from collections.abc import Mapping
 from functools import partial
 
 from dynafs.api.oidc import RoleSpec
+from dynafs.api.spec import Spec
 from dynafs.core.access.key import ANONYMOUS_ID, NAME_SIZE_MAX, ROOT_KEY, check_key_id
-from dynafs.core.access.minio.statements import Statement, policy_text
+from dynafs.core.access.minio.documents import MinioPolicy, read_user_policy
+from dynafs.core.access.minio.statements import policy_text
 from dynafs.core.access.minio.translation import translate
 from dynafs.errors import PolicyInvalid, RequestInvalid
 from dynafs.from_minio.users.archive import Archive
+from dynafs.from_minio.users.policies import may_deny, text_of
 
 #: Begins the name of every imported role. Other roles are never overwritten.
 MARK = "MinIO policy: "
@@ -20,23 +22,24 @@ class RoleImport:
     skipped, notes: the same as in `KeyImport`.
     """
 
-    def __init__(self, archive: Archive, existing: Mapping[str, str]) -> None:
+    def __init__(self, archive: Archive, cluster: Spec, root_user: str = "") -> None:
         """Translate the export.
 
-        existing: the names of the cluster's keys and roles, by id.
+        cluster: what dynafs has now.
         """
-        others = {key_id for key_id, name in existing.items() if not name.startswith(MARK)}
-        self._taken = {ANONYMOUS_ID, ROOT_KEY.id, *others, *archive.users, *archive.accounts}
+        existing = cluster.roles or {}
+        others = {name for name, role in existing.items() if not (role.name or "").startswith(MARK)}
+        keys = (*cluster.access_keys, *archive.users, *archive.accounts, root_user)
+        self._taken = {ANONYMOUS_ID, ROOT_KEY.id, *others, *keys}
         self.roles: dict[str, RoleSpec] = {}
         self.skipped: dict[str, str] = {}
         self.notes: dict[str, set[str]] = {}
         lacks_deny = False
         for name, policy in sorted(archive.policies.items()):
-            statements = translate(name, policy, partial(self._note, f"policy {name}"))
             try:
-                self.roles[name] = self._role(name, statements)
+                self.roles[name] = self._role(name, text_of(policy))
             except (RequestInvalid, PolicyInvalid) as error:
-                has_deny = not all(one.is_allow for one in statements)
+                has_deny = may_deny(text_of(policy))
                 effect = "; without its Deny other roles could allow more, so none is imported" if has_deny else ""
                 self.skipped[f"role {name}"] = error.message + effect
                 lacks_deny |= has_deny
@@ -48,10 +51,11 @@ class RoleImport:
     def _note(self, subject: str, message: str) -> None:
         self.notes.setdefault(subject, set()).add(message)
 
-    def _role(self, name: str, statements: list[Statement]) -> RoleSpec:
+    def _role(self, name: str, document: str) -> RoleSpec:
         if check_key_id(name) in self._taken:
             raise RequestInvalid("id", "a key or another role has it; rename the policy in MinIO and in the claim")
-        text = policy_text(*statements)
+        policy = MinioPolicy(read_user_policy(document)[1])
+        text = policy_text(*translate(name, policy, partial(self._note, f"role {name}")))
         if "aws:user" in text.lower():
             self._note(
                 f"role {name}", "check aws:username: the stores name web identities differently; use jwt: claims"

@@ -36,7 +36,7 @@ async def test_the_guide_frees_the_id_and_credentials_marks_the_old_key(tmp_path
             session = await client.session()
             assert (session.grants, session.rights) == ({"*": ("admin",)}, ("operate",))
         async with DynafsClient(shown["DYNAFS_URL"], "admin.from-minio") as client:
-            assert (await client.session()).name == "MinIO: user"
+            assert (await client.session()).rights == ()
 
         code, out, err = await dynafs("credentials", "--data", data, "--json")
         assert (code, out) == (0, printed)

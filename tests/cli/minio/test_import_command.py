@@ -1,10 +1,11 @@
 """`dynafs key import-minio` against a node."""
 
 import json
+from datetime import UTC, datetime
 
 import pytest
 
-from dynafs.api.spec import BucketSpec, KeySpec, Spec
+from dynafs.api.spec import BucketSpec, GroupSpec, KeySpec, PolicySpec, Spec
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from dynafs.from_minio.users.archive import SIZE_BYTES_MAX
@@ -13,6 +14,15 @@ from tests.support.cli.minio_exports import REAL, changed
 
 TOKEN, ANN = "a-token-of-good-length", "ann.lee@example.com"
 PATHS = (f"{ANN}/a.jpg", f"{ANN}/b.txt", "bob/a.jpg")
+ONLY_BOB, NO_BOB = (
+    {
+        "Version": "2012-10-17",
+        "Statement": [{"Effect": effect, "Action": ["s3:GetObject"], "Resource": ["arn:aws:s3:::home/bob/*"]}],
+    }
+    for effect in ("Allow", "Deny")
+)
+FORMER = {"secretKey": "former-secret", "status": "enabled"}
+SHARED = GroupSpec(members=("ours",), rules="minio")
 
 
 @pytest.fixture
@@ -49,25 +59,124 @@ async def reads(operator, token):
 
 async def test_a_real_export_is_tried_imported_and_updated(operator, tmp_path):
     tried = await report(operator, REAL, "--dry-run")
-    assert (len(tried["created"]), await operator.keys()) == (10, [])
+    assert (len(tried["created"]), await operator.keys()) == (16, [])
     assert await report(operator, REAL) == tried | {"is_dry_run": False}
-    for named in ("admin:ServerInfo", "group interns"):
+    for named in ("admin:ServerInfo", "dynafs key allow viewer operate", "group interns"):
         assert named in str(tried["notes"])
     assert "s3:ListenBucketNotification" not in str(tried["notes"])
     assert await reads(operator, f"{ANN}.8 ch.ars") == [200, 200, 403]
     assert await reads(operator, "ANNPHONE.phone-secret") == [200, 403, 403]
     assert await reads(operator, "viewer.viewer-secret") == [200] * 3
     assert await reads(operator, "former.former-secret") == [401] * 3
-    assert await reads(operator, "intern.intern-secret") == [401] * 3
+    assert await reads(operator, "intern.intern-secret") == [403] * 3
     assert (await operator.key("ANNLAPTOP")).expires_unix_ms == 1_800_748_800_000
-    assert (await report(operator, REAL))["unchanged"] == tried["created"]
+    again = await report(operator, REAL)
+    assert (again["created"], again["updated"], len(again["unchanged"])) == ([], [], 12)
 
     users = {ANN: {"secretKey": "8 ch.ars", "status": "disabled"}}
     later = await report(operator, changed(tmp_path, users=users, user_mappings={"viewer": {"policy": "deleted"}}))
-    assert later["updated"] == ["ANNLAPTOP", "ANNPHONE", ANN, "viewer"]
+    assert later["updated"] == [ANN, "viewer"]
+    assert "does not exist" in str(later["notes"]["policy deleted"])
     assert await reads(operator, "ANNPHONE.phone-secret") == [401] * 3
     assert await reads(operator, "viewer.viewer-secret") == [403] * 3
-    assert "revoke" in str((await report(operator, changed(tmp_path, svcaccts=b"{}")))["notes"]["key BOBJOB"])
+    assert "revoke" in str(
+        (await report(operator, changed(tmp_path, svcaccts=b"{}"), "--overwrite"))["notes"]["key BOBJOB"]
+    )
+
+
+async def test_the_structure_is_carried_and_stays_alive(operator, tmp_path):
+    job = {"parent": "viewer", "secretKey": "job-secret", "status": "off", "name": "CI", "description": "Builds"}
+    path = changed(tmp_path, policies={"readonly": ONLY_BOB}, svcaccts={"job": job}, users={"former": FORMER})
+    await report(operator, path)
+    spec = await operator.export_spec()
+    assert set(spec.policies) == {"archiver", "editor", "own-folder", "readonly"}
+    assert (json.loads(spec.policies["readonly"].policy), spec.policies["readonly"].rules) == (ONLY_BOB, "minio")
+    assert await reads(operator, "viewer.viewer-secret") == [403, 403, 200]
+    assert (spec.groups["staff"].members, spec.groups["interns"].disabled) == ((ANN, "bob", "intern"), True)
+    found = spec.access_keys["job"]
+    assert (found.parent, found.name, found.description, found.disabled) == ("viewer", "CI", "Builds", True)
+    assert (spec.access_keys["viewer"].self_service, spec.access_keys["ROOTJOB"].parent) == (True, "minio-root")
+    for token, rights in {"former.former-secret": ("operate",), "viewer.viewer-secret": ()}.items():
+        async with DynafsClient(operator.url, token) as client:
+            assert (await client.session()).rights == rights
+    await operator.revoke_key(ANN)
+    assert await reads(operator, "ANNLAPTOP.laptop-secret") == [401] * 3
+
+
+NARROWED = {
+    "key viewer: is enabled": Spec(access_keys={"viewer": KeySpec(disabled=True)}),
+    "key viewer: gets the policy readonly": Spec(access_keys={"viewer": KeySpec(policies=())}),
+    "key viewer: gets MinIO's secret": Spec(access_keys={"viewer": KeySpec(secret="after-a-leak")}),
+    "key viewer: loses the policy editor": Spec(access_keys={"viewer": KeySpec(policies=("editor",))}),
+    "key ANNLAPTOP: gets MinIO's policy": Spec(access_keys={"ANNLAPTOP": KeySpec(policy=json.dumps(ONLY_BOB))}),
+    "key BOBJOB: expires later": Spec(access_keys={"BOBJOB": KeySpec(expires=datetime(2099, 1, 1, tzinfo=UTC))}),
+    "group staff: bob joins it": Spec(groups={"staff": GroupSpec(members=(ANN, "intern"))}),
+    "group staff: is enabled": Spec(groups={"staff": GroupSpec(disabled=True)}),
+    "group interns: bob leaves it": Spec(groups={"interns": GroupSpec(members=("bob", "intern"))}),
+    "policy archiver: is replaced": Spec(policies={"archiver": PolicySpec(policy=json.dumps(ONLY_BOB))}),
+}
+
+
+async def test_a_second_import_undoes_a_restriction_only_with_consent(operator):
+    await report(operator, REAL)
+    for line, change in NARROWED.items():
+        await operator.apply_spec(change)
+        before = await operator.export_spec(with_secrets=True)
+        code, _, err = await run(operator, REAL, "--root-user", "minio-root")
+        assert (code, line in err, await operator.export_spec(with_secrets=True)) == (1, True, before), err
+        assert (await report(operator, REAL, "--overwrite"))["updated"] == [line.partition(":")[0].removeprefix("key ")]
+
+
+async def test_what_only_dynafs_has_outlasts_every_import(operator):
+    await report(operator, REAL)
+    own = {"viewer": KeySpec(policies=("readonly", "no-bob"), self_service=False), "ours": KeySpec(secret="our-secret")}
+    policies = {"no-bob": PolicySpec(policy=json.dumps(NO_BOB))}
+    await operator.apply_spec(Spec(access_keys=own, policies=policies, groups={"staff": GroupSpec(members=("ours",))}))
+    await report(operator, REAL, "--overwrite")
+    assert await reads(operator, "viewer.viewer-secret") == [200, 200, 403]
+    assert (await run(operator, REAL))[0] == 1  # without --root-user
+    spec = await operator.export_spec()
+    assert "ours" in spec.groups["staff"].members
+    assert not spec.access_keys["viewer"].self_service
+    assert not spec.access_keys["ROOTJOB"].disabled
+
+
+OURS = {"ours": KeySpec(secret="our-secret", policies=("readonly",))}
+
+
+@pytest.mark.parametrize(
+    ("subject", "present"),
+    [
+        ("policy editor", Spec(policies={"editor": PolicySpec(policy=json.dumps(NO_BOB))})),
+        ("policy readonly", Spec(access_keys=OURS)),
+        ("group staff", Spec(groups={"staff": GroupSpec()})),
+        ("group staff", Spec({}, {"ours": KeySpec(secret="our-secret")}, groups={"staff": SHARED})),
+    ],
+)
+async def test_policies_and_groups_of_other_keys_are_never_overwritten(operator, tmp_path, subject, present):
+    await operator.apply_spec(present)
+    before = await operator.export_spec()
+    code, _, err = await run(operator, changed(tmp_path, policies={"readonly": ONLY_BOB}), "--overwrite")
+    assert (code, subject in err, await operator.export_spec()) == (1, True, before), err
+
+
+async def test_a_key_of_an_earlier_release_stays_until_it_is_revoked(operator):
+    flat = KeySpec(name="MinIO: user", secret="viewer-secret", policy=json.dumps(ONLY_BOB))
+    await operator.apply_spec(Spec(access_keys={"viewer": flat}))
+    code, out, _ = await run(operator, REAL, "--root-user", "minio-root", "--overwrite")
+    assert (code, "dynafs key revoke viewer" in out) == (1, True)
+    assert await reads(operator, "viewer.viewer-secret") == [403, 403, 200]
+    await operator.revoke_key("viewer")
+    assert (await report(operator, REAL))["created"] == ["viewer"]
+
+
+async def test_an_imported_user_whose_new_deny_is_lost_is_disabled(operator, tmp_path):
+    await report(operator, REAL)
+    odd = {"Statement": [{**NO_BOB["Statement"][0], "Unless": 1}]}
+    code, out, _ = await run(operator, changed(tmp_path, policies={"own-folder": odd}), "--root-user", "minio-root")
+    assert (code, "Unless" in out) == (1, True)
+    assert await reads(operator, "ANNLAPTOP.laptop-secret") == [401] * 3
+    assert await reads(operator, "viewer.viewer-secret") == [200] * 3
 
 
 async def test_user_who_would_inherit_a_bucket_is_named(operator):
@@ -83,25 +192,20 @@ async def test_what_cannot_become_a_key_is_named(operator, tmp_path):
     secrets = {"anonymous": "hidden-text", "token": "hidden-text", "a\x1b[2J": "hidden-text", "umlaut": "hidden-täxt"}
     users = {name: {"secretKey": secret, "status": "enabled"} for name, secret in secrets.items()}
     code, out, err = await run(operator, changed(tmp_path, users=users, stsuser_mappings={"uid=x": {"policy": "a"}}))
-    assert (code, out.splitlines()[-1]) == (1, "8 created, 0 updated, 0 unchanged, 6 skipped")
+    assert (code, out.splitlines()[-1]) == (1, "12 created, 0 updated, 0 unchanged, 7 skipped")
     assert [text in out + err for text in ("--root-user", "uid=x", "hidden", "\x1b")] == [True, True, False, False]
     assert await reads(operator, "bob.another-bob") == [200] * 3
 
 
 async def test_a_bad_or_huge_archive_changes_nothing(operator, tmp_path):
-    crowd = {f"user{number}": {"secretKey": "12345678", "status": "enabled"} for number in range(500)}
-    long = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::b/" + "x" * 18_000}
+    long = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::b/" + "x" * 100_000}
     for message, changes in {
         "groups.json": {"groups": None},
         "svcaccts.json": {"svcaccts": b'{"a": '},
         "users.json": {"users": b'{"a": {"b": ' + b"[" * 100_000},
-        "Unless": {"policies": {"p": {"Statement": [{"Effect": "Allow", "Unless": 1}]}}},
+        "policies.json": {"policies": {"p": 7}},
         "16 MiB": {"users": b" " * SIZE_BYTES_MAX + b"{}"},
-        "8 MiB": {
-            "users": crowd,
-            "policies": {"p": {"Statement": [long]}},
-            "user_mappings": {name: {"policy": "p"} for name in crowd},
-        },
+        "8 MiB": {"policies": {f"p{number}": {"Statement": [long]} for number in range(90)}},
     }.items():
         code, _, err = await run(operator, changed(tmp_path, **changes))
         assert (code, message in err) == (2, True), err

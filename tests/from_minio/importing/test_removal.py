@@ -21,6 +21,7 @@ from dynafs.from_minio.volume import Volume
 from dynafs.from_minio.volume.xl_tree import XlTree
 from dynafs.objects.gateway import import_check
 from tests.support.imported_stores import store
+from tests.support.minio_config import account, attached, group, policy, user
 from tests.support.xl_volumes import (
     LOCKING,
     TIME_S,
@@ -124,6 +125,31 @@ async def test_what_clients_have_deleted_or_replaced_is_listed_and_removed(store
     assert (code, everything(volume)) == (0, [])
     assert all(one in text for one in ("3 versions verified", "no longer has 11 items", "key reader", f"(version {B})"))
     assert text.count("dropped/") + text.count("plain/a") == 8
+
+
+@pytest.mark.parametrize("changer", ["dynafs", "MinIO"])
+@pytest.mark.parametrize("is_of_1_1_0", [False, True])
+async def test_only_minios_changes_of_the_team_stop_the_removal(store, tmp_path, is_of_1_1_0, changer):
+    volume = XlVolume(tmp_path / "minio")
+    volume.make_bucket("plain")
+    volume.put("plain/a", b"plain")
+
+    def put(files):
+        for name, document in files.items():
+            volume.put(f".minio.sys/config/{name}", json.dumps(document).encode())
+
+    put(user("ann") | account("job", "ann") | group("staff", "ann") | policy("read") | attached("groups/staff", "read"))
+    await (store.take_over_as_1_1_0 if is_of_1_1_0 else store.take_over)(volume.drives)
+    await store.services.teams.remove_group("staff")
+    await store.services.teams.remove_policy("read")
+    await store.services.access_keys.revoke("ann")
+    if changer == "MinIO":
+        put(group("guests", "ann"))
+    code, text = await store.remove()
+    if changer == "MinIO":
+        assert (code, "MinIO has changed" in text) == (1, True), text
+    else:
+        assert (code, "key ann" in text, "key job" in text, everything(volume)) == (0, True, True, []), text
 
 
 @pytest.mark.parametrize("name", ["docs/backup/part.1", "docs/history/notes", "plain/a/part.1", "later/file"])

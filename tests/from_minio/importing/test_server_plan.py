@@ -53,6 +53,7 @@ def plan_of(volume_of):
     def plan(files, root=ROOT):
         lines = []
         found = ServerPlan(volume_of(files), root, Report(lines.append))
+        found.keys = found.users.access_keys
         found.report = "\n".join(lines)
         found.record = msgspec.json.decode(msgspec.json.encode(found.record), type=ServerRecord)
         return found
@@ -61,7 +62,10 @@ def plan_of(volume_of):
 
 
 def may_write(plan):
-    return {name for name, key in plan.keys.items() if '"s3:*"' in key.policy}
+    groups = [one for one in plan.users.groups.values() if "readwrite" in one.policies]
+    users = {name for name, key in plan.keys.items() if "readwrite" in (key.policies or ())}
+    users |= {name for one in groups for name in one.members}
+    return {name for name, key in plan.keys.items() if (key.parent or name) in users}
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,6 @@
 """Imported policies allow what MinIO allowed, or less with a note."""
 
 import random
-from fnmatch import fnmatchcase
 from itertools import product
 
 import pytest
@@ -10,7 +9,6 @@ from dynafs.core.access import Action
 from dynafs.core.access.policy import actions_named, context_of
 from dynafs.core.access.policy.evaluation import evaluate
 from dynafs.core.access.policy.request import Request
-from dynafs.from_minio.users.intersection import common_patterns
 from tests.support.cli.minio_policies import ALL, imported, statement
 
 pytestmark = pytest.mark.everyday
@@ -68,14 +66,7 @@ MANY = [statement("Allow", "GetObject", f"a/{at}") for at in range(1500)]
 
 
 @pytest.mark.parametrize(
-    ("parents", "own"),
-    [
-        (MANY, None),
-        (MANY, MANY[:20]),
-        ([ALL], [{"Effect": "Allow", "Action": "admin:*"}]),
-        ([statement("Allow", "*", "*a" * 40 + "*")], [statement("Allow", "*", "*b" * 40 + "*")]),
-        ([statement("Allow", "*", "a" * 9000)], [statement("Allow", "*", "*a")]),
-    ],
+    ("parents", "own"), [(MANY, None), (MANY, MANY[:20]), ([ALL], [{"Effect": "Allow", "Action": "admin:*"}])]
 )
 def test_policies_beyond_limits_give_no_rights(tmp_path, parents, own):
     key, notes = imported(tmp_path, parents, own)
@@ -94,20 +85,9 @@ def test_a_service_account_may_do_what_both_policies_allow(tmp_path):
     requests = list(product(map(" ".join, places), ("10.0.0.1", "10.1.0.1", "::1")))
     for _ in range(25):
         sides = [[statement(*map(choice, (effects, actions, resources, conditions))) for _ in range(4)] for _ in "ab"]
-        (account, notes), keys = imported(tmp_path, *sides), [imported(tmp_path, side)[0] for side in sides]
+        (account, _), keys = imported(tmp_path, *sides), [imported(tmp_path, side)[0] for side in sides]
         found, one, other = ({request for request in requests if allows(key, *request)} for key in (account, *keys))
-        assert found <= one & other if "left out" in str(notes) else found == one & other, sides
-
-
-def test_common_patterns_match_exactly_what_both_do():
-    def words(letters, longest):
-        return ["".join(one) for size in range(longest + 1) for one in product(letters, repeat=size)]
-
-    texts, choices = words("ab", 5), random.Random(1).choices
-    for one, other in (choices(words("ab*?", 4), k=2) for _ in range(300)):
-        common = common_patterns(frozenset({one}), frozenset({other}))
-        found = [text for text in texts if any(fnmatchcase(text, pattern) for pattern in common)]
-        assert found == [text for text in texts if fnmatchcase(text, one) and fnmatchcase(text, other)], (one, other)
+        assert found == one & other, sides
 
 
 @pytest.mark.parametrize("effect", ["Allow", "Deny"])

@@ -1,6 +1,10 @@
 """MinIO policies, and the rights that an import makes of them."""
 
+from dynafs.api.spec import Spec
 from dynafs.core.access import AccessKey
+from dynafs.core.access.teams.effective import effective_key
+from dynafs.core.access.teams.records import policy_id
+from dynafs.core.access.teams.roster import Roster
 from dynafs.from_minio.users.archive import read_archive
 from dynafs.from_minio.users.keys import KeyImport
 from tests.support.cli.minio_exports import changed
@@ -20,10 +24,15 @@ def imported(folder, parents, own=None):
     """Return a service account of the user `viewer`, and the notes on its rights."""
     policy = None if own is None else {"Version": "2012-10-17", "Statement": own}
     account = {"parent": "viewer", "secretKey": "12345678", "status": "on", "sessionPolicy": policy}
-    path = changed(folder, policies={"readonly": {"Statement": parents}}, svcaccts={"job": account})
-    found = KeyImport(read_archive(path), {})
-    key = AccessKey(id="job", username=found.keys["job"].username).with_policy(found.keys["job"].policy)
-    return key, {*found.notes.get("policy readonly", ()), *found.notes.get("key job", ())}
+    attached = {"viewer": {"policy": "own"}}
+    path = changed(folder, policies={"own": {"Statement": parents}}, svcaccts={"job": account}, user_mappings=attached)
+    found = KeyImport(read_archive(path), Spec())
+    keys, policies = found.spec.access_keys, found.spec.policies
+    records = [AccessKey(id=policy_id(name), policy=one.policy, from_minio=True) for name, one in policies.items()]
+    parent = AccessKey(id="viewer", uid=b"1", attached=dict.fromkeys(keys["viewer"].policies, b""))
+    job = AccessKey(id="job", parent="viewer", parent_uid=b"1").with_policy(keys["job"].policy, from_minio=True)
+    notes = {*found.notes.get("policy own", ()), *found.notes.get("key job", ())}
+    return effective_key(job, Roster([*records, parent])), notes
 
 
 ALL = statement("Allow")

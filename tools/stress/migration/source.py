@@ -21,7 +21,7 @@ USERS = {
     "former": "former-secret",
     "intern": "intern-secret",
 }
-DISABLED = ("former", "intern")
+DISABLED = ("former",)
 #: {id: (parent, secret)}
 ACCOUNTS = {
     "ANNPHONE": ("ann.lee@example.com", "phone-secret"),
