@@ -3,7 +3,6 @@
 import json
 
 import aiohttp
-import pytest
 
 from dynafs.core.access import AccessKey
 from dynafs.http.s3.documents import parse
