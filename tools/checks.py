@@ -34,6 +34,7 @@ TYPED_TOOLS = (
     "tools/bench/policies.py",
     "tools/bench/sessions.py",
     "tools/bench/shared",
+    "tools/bench/teams.py",
     "tools/bench/versions.py",
     "tools/stress/clients/programs/encryption.py",
     "tools/stress/clients/programs/mc.py",

@@ -76,7 +76,9 @@ async def prepare(store: DynafsStore) -> None:
                     raise
 
 
-async def compare(store: DynafsStore, api: str, variants: dict[str, Variant], rounds: int, seconds: int) -> None:
+async def compare(
+    store: DynafsStore, api: str, variants: dict[str, Variant], rounds: int, seconds: int, aim: float = 0.1
+) -> None:
     """Print the medians, and the cost of the second variant within rounds. The order alternates, so that drift favours
     neither."""
     results: dict[str, list[Sample]] = {name: [] for name in variants}
@@ -91,7 +93,7 @@ async def compare(store: DynafsStore, api: str, variants: dict[str, Variant], ro
         rate, cpu_ms = median(run["rate"] for run in runs), median(run["cpu_ms"] for run in runs)
         print(f"{api:7} {name:8} {rate:7.0f}/s   cpu {cpu_ms:.3f} ms")
     costs = [first["rate"] / second["rate"] - 1 for first, second in zip(*results.values(), strict=True)]
-    print(f"{api:7} cost {median(costs):+.1%} (rounds: {min(costs):+.1%} to {max(costs):+.1%}; aim: under 10%)")
+    print(f"{api:7} cost {median(costs):+.1%} (rounds: {min(costs):+.1%} to {max(costs):+.1%}; aim: under {aim:.0%})")
 
 
 async def measure(work: Path, rounds: int, seconds: int) -> None:
