@@ -183,8 +183,9 @@ class KeyChanges:
             if added and found and not is_announced and await self._gets_first_deny(found, changed):
                 await self._announce_deny(changed)
         except DynafsError:
+            # A new key has no older copy, and must not be left without the Deny of its groups.
             with suppress(DynafsError):
-                await self.change(changed.id, lambda record: record and without_references(record, added))
+                await self.change(changed.id, lambda record: found and record and without_references(record, added))
             raise
 
 
