@@ -1,5 +1,6 @@
 """Keeps nodes that would ignore a feature out of a cluster that uses it."""
 
+import asyncio
 from contextlib import suppress
 
 from dynafs.cluster.membership import RingConsensus
@@ -16,6 +17,8 @@ class UpgradeGate:
     def __init__(self, cluster: Cluster, consensus: RingConsensus) -> None:
         self._cluster = cluster
         self._consensus = consensus
+        #: first uses arrive together, and their proposals for the ring would keep displacing each other
+        self._turn = asyncio.Lock()
 
     def is_enabled(self, feature: GatedFeature) -> bool:
         """Return whether this node has learned that the feature is enabled."""
@@ -32,13 +35,17 @@ class UpgradeGate:
 
     async def require(self, feature: GatedFeature) -> None:
         """Enable the feature at all members, unless it is enabled. Raises NotSafe, RingUndecided."""
+        if self.is_enabled(feature):
+            return
+        async with self._turn:
+            if not self.is_enabled(feature):
+                await self._enable(feature)
 
+    async def _enable(self, feature: GatedFeature) -> None:
         def enable(state: RingState) -> RingState:
             self.check(feature)
             return feature.enabled(state)
 
-        if self.is_enabled(feature):
-            return
         self.check(feature)
         # A member counts as up for some seconds after it fails, and this step cannot be taken back.
         await drain_all_members(self._cluster, _doing(feature), "")

@@ -3,7 +3,6 @@
 No API offers this: a client could otherwise backdate a version, or store one without the bucket's default retention.
 """
 
-import asyncio
 from collections.abc import AsyncIterator
 from functools import partial
 
@@ -43,8 +42,6 @@ class ImportGateway:
         self._committer = committer
         self._aliases = aliases
         self._upgrade = upgrade
-        #: the first versions arrive together, and their proposals for the ring would keep displacing each other
-        self._upgrading = asyncio.Lock()
 
     async def add(self, name: FileName, origin: Origin, draft: Version, contents: AsyncIterator[bytes] | bytes) -> None:
         """Make a version or a delete marker current. The versions of a file must be added oldest first.
@@ -55,8 +52,7 @@ class ImportGateway:
         `FileGateway.put`. After an error the version may exist without its alias, which `Aliases.store` then adds.
         """
         if (await self._buckets.versioning(name.bucket)).is_versioned:
-            async with self._upgrading:
-                await self._upgrade.require(IMPORTED_VERSIONS)
+            await self._upgrade.require(IMPORTED_VERSIONS)
             date = {ORIGIN_FIELD: str(origin)}
         else:
             date = {MODIFIED_FIELD: str(origin.number >> COUNTER_BITS)}

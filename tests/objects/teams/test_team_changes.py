@@ -81,6 +81,12 @@ async def test_crowd_of_new_accounts_is_listed_completely(nodes):
     assert [one.id for one in listed] == sorted(account.id for account, _ in made[1:])
 
 
+async def test_first_groups_of_a_store_can_be_made_together(cluster):
+    teams = cluster.nodes["n1"].services.teams
+    await asyncio.gather(*(teams.make_group(f"team-{number}") for number in range(20)))
+    assert len((await teams.roster()).named("group")) == 20
+
+
 async def test_first_deny_through_a_group_needs_every_node_and_removals_do_not(cluster, nodes):
     first, second = nodes
     await first.teams.put_policy("no-reads", policy("Deny", "s3:GetObject"))
