@@ -8,10 +8,11 @@ from pathlib import Path
 import pytest
 
 from dynafs.api.teams import AccountChange, NewAccount
-from dynafs.errors import ServerRefused
+from dynafs.errors import ReadQuorumLost, ServerRefused
 from tests.support.cli.in_process import dynafs
 from tests.support.cli.specs import PAGE, TOKEN, connect, operator, store, workplace
 from tests.support.policy_documents import key_document, statement
+from tests.support.releases import release, run_released
 from tests.support.waiting import until
 
 __all__ = ["operator", "store", "workplace"]
@@ -125,6 +126,38 @@ async def test_accounts_from_an_earlier_import_are_named_with_their_command(run,
     [advice] = re.findall(r": dynafs (key .*)", await run("key " + ending.format("alice")))
     assert await status_of(store, f"alice-ci.{SECRET}") == 200
     await run(advice, data=b"y\n")
+    assert await status_of(store, f"alice-ci.{SECRET}") == 401
+
+
+async def test_a_key_can_be_ended_while_its_group_cannot_be_read(run, store, operator, team, monkeypatch):
+    """Records lie in different partitions, so a large cluster can lose the quorum of just one."""
+    records = store.nodes.nodes["n1"].services.key_records
+    latest = records.latest
+
+    async def without_the_group(record_id):
+        if record_id == "group:staff":
+            raise ReadQuorumLost(2, ["n1"], {})
+        return await latest(record_id)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(records, "latest", without_the_group)
+        await run("key show alice", code=1)
+        rotated = await run("key set-secret alice --generate")
+        assert "cannot tell now which groups" in rotated
+        assert token_in(rotated)
+        assert "cannot tell now which groups" in await run("key disable alice")
+        assert "cannot tell now whether alice has service accounts" in await run("key revoke alice --yes")
+    assert [key.id for key in await operator.keys()] == ["bob", "bob-ci"]
+
+
+async def test_the_last_release_lists_and_changes_keys_with_teams(store, team, tmp_path):
+    async def old(*words):
+        return await run_released(release("df8fcf46", tmp_path), *words, "--url", store.nodes.url(), "--token", TOKEN)
+
+    assert "alice-ci" in await old("key", "list")
+    await old("key", "allow", "alice", "other", "read")
+    assert await status_of(store, f"alice-ci.{SECRET}") == 200
+    await old("key", "revoke", "alice", "--yes")
     assert await status_of(store, f"alice-ci.{SECRET}") == 401
 
 

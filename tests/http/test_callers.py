@@ -83,7 +83,10 @@ async def test_every_route_needs_its_right(guarded, session: ClientSession) -> N
             # No policy may lock the operator out of removing it, or of closing what it has opened.
             is_on_policy = route.path.removeprefix("/v1/buckets/{bucket}/") in ("policy", "public", "public/close")
             is_exempt = is_open or (is_on_policy and Right.OPERATE in rights)
-            assert (found == 403) == (not is_exempt and route.action.right not in rights), (route.method, path, name)
+            # This read ignores the unknown parameter and reaches its handler, and none of these keys has self-service.
+            is_on_account = (route.method, route.path) == ("GET", "/v1/accounts/{key}")
+            needed = Right.OPERATE if is_on_account else route.action.right
+            assert (found == 403) == (not is_exempt and needed not in rights), (route.method, path, name)
 
 
 async def test_schemes_of_the_token(guarded, session: ClientSession) -> None:

@@ -109,7 +109,6 @@ def create(
         for_s3=for_s3,
         is_chosen=secret is not None,
     )
-    print_notes(made.key)
     if groups or policies:
         connection.talk(lambda client: warn_of_team_admins(client, lambda key: key.id == made.key.id))
     else:
@@ -151,6 +150,7 @@ def report_made(
 
     made, endpoints = connection.talk(work)
     connection.show(made, print_made)
+    print_notes(made.key)
     return made
 
 
@@ -173,7 +173,11 @@ def show_key(connection: Connection, key_id: KeyArgument) -> None:
     """Show what a key may do, and when it ends."""
     key_id = key_id_of(connection, key_id)
     warn_of_public_policies(connection, key_id)  # first, because they need no anonymous key
-    found = connection.talk(lambda client: client.key(key_id))
+    _report_key(connection, lambda client: client.key(key_id))
+
+
+def _report_key(connection: Connection, work: Callable[[DynafsClient], Coroutine[Any, Any, Key]]) -> None:
+    found = connection.talk(work)
     connection.show(found, print_key)
     print_notes(found)
 
@@ -188,9 +192,7 @@ def allow(connection: Connection, key_id: KeyArgument, bucket: BucketArgument, r
     grant = _grant(bucket, rights)
     key_id = key_id_of(connection, key_id)
     _warn_of_pattern(grant.bucket)
-    found = connection.talk(lambda client: client.allow_key(key_id, grant))
-    connection.show(found, print_key)
-    print_notes(found)
+    _report_key(connection, lambda client: client.allow_key(key_id, grant))
     if grant.bucket:
         given = AccessKey(id=key_id, grants={normal_scope(grant.bucket): parse_bucket_rights(rights)})
         connection.talk(lambda client: warn_of_given(client, given))
@@ -221,7 +223,7 @@ def deny(connection: Connection, key_id: KeyArgument, bucket: BucketArgument, ri
 
 def _set_self_service(connection: Connection, key: str, *, is_allowed: bool) -> None:
     key_id = key_id_of(connection, key)
-    connection.report(lambda client: client.set_self_service(key_id, is_allowed=is_allowed), print_key)
+    _report_key(connection, lambda client: client.set_self_service(key_id, is_allowed=is_allowed))
 
 
 async def _allowed_by_policies(client: DynafsClient, key_id: str, grant: KeyGrant) -> set[str]:
@@ -272,8 +274,7 @@ def expire(
     """Set when a key ends."""
     ends_unix_ms = DISABLED_UNIX_MS if when == "now" else end_unix_ms(when, "TIME")
     key_id = key_id_of(connection, key_id)
-    found = connection.talk(lambda client: client.expire_key(key_id, ends_unix_ms))
-    connection.show(found, print_key)
+    _report_key(connection, lambda client: client.expire_key(key_id, ends_unix_ms))
     if ends_unix_ms:
         warn_of_public_policies(connection, key_id)
     if when == "now":
@@ -285,7 +286,7 @@ def expire(
 def disable(connection: Connection, key_id: KeyArgument) -> None:
     """Reject a key, its service accounts and its temporary credentials until it is enabled."""
     key_id = key_id_of(connection, key_id)
-    connection.report(lambda client: client.set_key_disabled(key_id, is_disabled=True), print_key)
+    _report_key(connection, lambda client: client.set_key_disabled(key_id, is_disabled=True))
     connection.talk(lambda client: name_accounts(client, key_id, "stop with it"))
     connection.talk(lambda client: warn_of_imported_accounts(client, key_id, "disable {}"))
 
@@ -295,7 +296,7 @@ def disable(connection: Connection, key_id: KeyArgument) -> None:
 def enable(connection: Connection, key_id: KeyArgument) -> None:
     """Accept a disabled key again."""
     key_id = key_id_of(connection, key_id)
-    connection.report(lambda client: client.set_key_disabled(key_id, is_disabled=False), print_key)
+    _report_key(connection, lambda client: client.set_key_disabled(key_id, is_disabled=False))
 
 
 @key_app.command()
