@@ -82,9 +82,12 @@ async def test_crowd_of_new_accounts_is_listed_completely(nodes):
 
 
 async def test_first_groups_of_a_store_can_be_made_together(cluster):
-    teams = cluster.nodes["n1"].services.teams
-    await asyncio.gather(*(teams.make_group(f"team-{number}") for number in range(20)))
-    assert len((await teams.roster()).named("group")) == 20
+    """The ring changes once for teams and once for policies. With a change for each call, some calls would fail."""
+    node = cluster.nodes["n1"].services
+    version = node.cluster.view.version
+    await asyncio.gather(*(node.teams.make_group(f"team-{number}") for number in range(20)))
+    assert len((await node.teams.roster()).named("group")) == 20
+    assert node.cluster.view.version == version + 2
 
 
 async def test_first_deny_through_a_group_needs_every_node_and_removals_do_not(cluster, nodes):
