@@ -6,7 +6,7 @@ Rule: a command either has the effect and the success or failure that such a scr
 and names the `dynafs` command to use. It speaks only S3, so it works with any store. A message repeats no argument
 that has not been understood, since any of them may be a secret.
 
-Alternatives: an admin API would let scripts make users too, but nodes would have to know MinIO's named policies.
+Alternatives: `mc admin` could be added, but MinIO's own client already runs it against the nodes' admin API.
 
 `configs/minio-image/mc` starts it, and answers the health check without Python. Exit codes: 0 done, 1 failed, 2 not
 supported or wrong usage.

@@ -34,7 +34,7 @@ def check_user_policy(document: bytes, *, is_named: bool) -> tuple[str, list[str
     text, statements = read_user_policy(document)
     try:
         version = {name.lower(): value for name, value in msgspec.json.decode(text).items()}.get("version")
-    except msgspec.DecodeError as error:  # it is stricter, as are the clients that read the policy back
+    except (msgspec.DecodeError, RecursionError) as error:  # it is stricter, as are the clients that read it back
         raise PolicyInvalid(str(error)) from None
     if version != VERSION and (version or is_named):
         raise PolicyInvalid(f"use the version {VERSION}", ["Version"])

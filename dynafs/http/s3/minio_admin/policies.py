@@ -6,7 +6,7 @@ from contextlib import suppress
 from msgspec import Raw
 
 from dynafs.core.access import AccessKey
-from dynafs.core.access.key import FIRST_KEY_NAME, ROOT_KEY
+from dynafs.core.access.key import FIRST_KEY_NAME
 from dynafs.core.access.minio.policy_checks import VERSION, check_user_policy
 from dynafs.core.access.teams.records import BUILT_IN, POLICY_PREFIX, group_id, kind_of, name_of, policy_id
 from dynafs.core.access.teams.roster import Roster
@@ -26,7 +26,8 @@ class _Association(Body):
 async def add_policy(call: AdminCall) -> None:
     """Create or replace a named policy, with MinIO's meaning."""
     text, notes = check_user_policy(call.data, is_named=True)
-    call.audit(policy=json.loads(text), narrowed=notes)
+    call.audit(narrowed=notes)
+    call.request.details["policy"] = text
     await call.services.teams.put_policy(call.value("name"), text, from_minio=True)
 
 
@@ -131,7 +132,7 @@ def _names(records: list[AccessKey], kind: str) -> list[str] | None:
 async def joined_policy(call: AdminCall, user_id: str) -> str:
     """Return one policy with the statements of all that a user has. It only informs, and leaves out grants."""
     user = await call.services.key_records.read(user_id)
-    if user_id == ROOT_KEY.id or (user and user.name == FIRST_KEY_NAME):
+    if user and user.name == FIRST_KEY_NAME:
         return BUILT_IN[policy_id("consoleAdmin")].policy
     records = []
     if user:

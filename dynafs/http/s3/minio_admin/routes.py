@@ -48,10 +48,12 @@ ROUTES = {
     "POST idp/builtin/policy/attach": AdminRoute(policies.attach, _MANAGE, takes_sealed=True, gives_sealed=True),
     "POST idp/builtin/policy/detach": AdminRoute(policies.detach, _MANAGE, takes_sealed=True, gives_sealed=True),
     "GET idp/builtin/policy-entities": AdminRoute(policies.list_entities, Action.OPERATE, gives_sealed=True),
-    "PUT add-service-account":
-        AdminRoute(accounts.add_account, Chore.CREATE_ACCOUNT, takes_sealed=True, gives_sealed=True),
-    "POST update-service-account":
-        AdminRoute(accounts.update_account, Chore.CHANGE_ACCOUNT, takes_sealed=True, status=204),
+    "PUT add-service-account": AdminRoute(
+        accounts.add_account, Chore.CREATE_ACCOUNT, takes_sealed=True, gives_sealed=True
+    ),
+    "POST update-service-account": AdminRoute(
+        accounts.update_account, Chore.CHANGE_ACCOUNT, takes_sealed=True, status=204
+    ),
     "DELETE delete-service-account": AdminRoute(accounts.remove_account, Chore.REMOVE_ACCOUNT, status=204),
     "GET info-service-account": AdminRoute(accounts.show_account, Chore.LIST_ACCOUNTS, gives_sealed=True),
     "GET info-access-key": AdminRoute(accounts.show_access_key, Chore.LIST_ACCOUNTS, gives_sealed=True),
@@ -67,7 +69,7 @@ ROUTES = {
     "DELETE del-config-kv": AdminRoute(settings.reset_config, Action.OPERATE, takes_sealed=True, headers=_APPLIED),
     "GET get-config-kv": AdminRoute(settings.show_config, Action.OPERATE, gives_sealed=True),
     "POST service": AdminRoute(settings.restart, Action.OPERATE),
-}  # fmt: skip
+}
 #: {word in the name of another route: the commands for that job}; the first one counts.
 _COMMANDS = {
     "trace": "`dynafs trace`",

@@ -111,7 +111,7 @@ def _is_in_effect(settings: Settings, subsystem: str, key: str, value: str) -> b
         case "compression", "enable":
             return is_on(key, value) == (settings.storage.compression != "off")
         case "compression", "allow_encryption":
-            return not (is_on(key, value) and (settings.encryption.master_key or settings.encryption.master_key_file))
+            return not (is_on(key, value) and settings.encryption.master_key)
         case "api", "cors_allow_origin":
             return set((value or "*").split(",")) == set(settings.s3.allowed_origins)
         case "api", "root_access":
