@@ -11,6 +11,7 @@ Two rules span several records: that one, and that an attached policy is not rem
 writes first and looks at the other afterwards. Whoever changes the upper record marks it, and then lists the
 references to it. Whoever adds a reference stores it, and then looks for a mark. At least one of them sees the other.
 A reference that fails this second look is taken back, since a retry that found it stored would look no further.
+If the call dies between its write and that look, a partitioned node may miss the Deny as it would miss a revocation.
 """
 
 from collections.abc import Callable
