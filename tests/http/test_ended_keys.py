@@ -19,11 +19,13 @@ from aiohttp import FormData
 from yarl import URL
 
 from dynafs.core.access import AccessKey
+from dynafs.core.access.key import ROOT_KEY
 from dynafs.core.access.session import Terms
 from dynafs.core.access.signature_v4 import ALGORITHM, DATE_FORMAT, sign, signing_key
 from dynafs.errors import Unauthorized
 from dynafs.http.access.callers import Callers
 from dynafs.objects.catalog.access_keys import LIFETIME_S
+from dynafs.objects.teams.accounts import AccountTerms
 from tests.support.clocks import let_time_pass
 from tests.support.ports import free_port
 from tests.support.versioned_world import run_with_bucket
@@ -33,6 +35,7 @@ pytestmark = pytest.mark.everyday
 
 TOKEN = "a-token-of-good-length"
 LASTS_MS = 60_000
+ENDINGS = ("its time comes", "it is expired", "it is revoked", "it is disabled")
 
 
 class Login(NamedTuple):
@@ -68,6 +71,10 @@ class Site:
         self.url = cluster.url()
         self.s3_url = s3_url
         self.services = cluster.nodes["n1"].services
+
+    def drop_caches(self):
+        self.services.access_keys.drop_all()
+        self.services.effective_keys.drop_all()
 
     async def order(self, method, path, **body):
         headers = {"Authorization": f"Bearer {TOKEN}"}
@@ -175,9 +182,24 @@ async def accepted(ways, before=lambda: None):
     return {name for name, status in statuses.items() if status < 300}
 
 
-@pytest.mark.parametrize(
-    "ending", ["its time comes", "it is expired", "it is revoked", "its secret changes", "its sessions are ended"]
-)
+async def end(site, monkeypatch, key_id, ending):
+    path = f"/v1/keys/{key_id}"
+    match ending:
+        case "its time comes":
+            let_time_pass(monkeypatch, site.cluster, 2 * LASTS_MS)
+        case "it is expired":
+            await site.order("POST", f"{path}/expire", expires_unix_ms=site.services.clock.wall_ms())
+        case "it is revoked":
+            await site.order("DELETE", path)
+        case "it is disabled":
+            await site.services.teams.set_disabled(key_id, is_disabled=True)
+        case "its secret changes":
+            await site.services.access_keys.set_secret(key_id, "another-secret-of-good-length")
+        case "its sessions are ended":
+            await site.services.access_keys.end_sessions(key_id)
+
+
+@pytest.mark.parametrize("ending", [*ENDINGS, "its secret changes", "its sessions are ended"])
 async def test_key_that_has_ended_opens_nothing(site, monkeypatch, ending):
     now_ms = site.services.clock.wall_ms()
     key = await site.key(expires_unix_ms=now_ms + 2 * LASTS_MS)
@@ -187,24 +209,32 @@ async def test_key_that_has_ended_opens_nothing(site, monkeypatch, ending):
     other_ways = await site.ways(other)
     assert await accepted(key_ways) == await accepted(session_ways) == set(key_ways)
 
-    path = f"/v1/keys/{key.key_id}"
-    match ending:
-        case "its time comes":
-            let_time_pass(monkeypatch, site.cluster, 2 * LASTS_MS)
-        case "it is expired":
-            await site.order("POST", f"{path}/expire", expires_unix_ms=now_ms)
-        case "it is revoked":
-            await site.order("DELETE", path)
-        case "its secret changes":
-            await site.services.access_keys.set_secret(key.key_id, "another-secret-of-good-length")
-        case "its sessions are ended":
-            await site.services.access_keys.end_sessions(key.key_id)
+    await end(site, monkeypatch, key.key_id, ending)
 
     # In the first round, each request leaves the key in the cache for the next one.
-    for before in (lambda: None, site.services.access_keys.drop_all):
+    for before in (lambda: None, site.drop_caches):
         assert await accepted(session_ways, before) == set()
         assert await accepted(key_ways, before) == (set(key_ways) if ending == "its sessions are ended" else set())
     assert await accepted(other_ways) == set(other_ways)
+
+
+@pytest.mark.parametrize("ending", ENDINGS)
+async def test_service_account_opens_nothing_once_it_or_its_parent_has_ended(site, monkeypatch, ending):
+    expiry_ms = site.services.clock.wall_ms() + 2 * LASTS_MS
+    parent, other = await site.key(expires_unix_ms=expiry_ms), await site.key()
+    ways = {}
+    for name, of, own_expiry_ms in (("orphan", parent, 0), ("ending", other, expiry_ms), ("lasting", other, 0)):
+        terms = AccountTerms(expires_unix_ms=own_expiry_ms)
+        ways[name] = await site.ways(
+            Login(name, (await site.services.accounts.create(ROOT_KEY, of.key_id, terms, name))[1])
+        )
+        assert await accepted(ways[name]) == set(ways[name])
+    for key_id in (parent.key_id, "ending"):
+        await end(site, monkeypatch, key_id, ending)
+    for survived in ("its secret changes", "its sessions are ended"):
+        await end(site, monkeypatch, other.key_id, survived)
+    for before in (lambda: None, site.drop_caches):
+        assert [await accepted(one, before) for one in ways.values()] == [set(), set(), set(ways["lasting"])]
 
 
 async def test_session_ends_at_its_own_time_and_a_longer_one_goes_on(site, monkeypatch):
@@ -213,7 +243,7 @@ async def test_session_ends_at_its_own_time_and_a_longer_one_goes_on(site, monke
     long = await site.ways(await session_of(site.services, key.key_id))
     assert await accepted(short) == set(short)
     let_time_pass(monkeypatch, site.cluster, LASTS_MS)
-    for before in (lambda: None, site.services.access_keys.drop_all):
+    for before in (lambda: None, site.drop_caches):
         assert await accepted(short, before) == set()
     assert await accepted(long) == set(long)
 
@@ -227,7 +257,7 @@ async def test_secret_of_another_key_opens_nothing(site):
         wrong_ways = site.v4_ways(wrong) | site.v2_ways(wrong)
         wrong_ways["bearer"] = partial(site.status, "GET", f"{site.url}/v1/files/demo/a", wrong.bearer)
         assert await accepted(ways) == set(ways)
-        for before in (lambda: None, site.services.access_keys.drop_all):
+        for before in (lambda: None, site.drop_caches):
             assert await accepted(wrong_ways, before) == set()
 
 

@@ -147,6 +147,15 @@ async def test_a_start_restores_the_administrator_but_takes_over_no_other_key(se
         assert ("still works" in status, "put another id" in status, "set-secret" in status) == (True, True, False)
 
 
+async def test_service_accounts_of_the_administrator_survive_changed_and_missing_variables(server):
+    async with server.running(**root(FIRST)):
+        made = json.loads(await server.command("account", "create", "job", "--parent", FIRST[0], "--json"))
+    account = made["key"]["id"], made["secret"]
+    for variables in (root(SECRET_CHANGED), root(SECOND), {}, root(SECOND)):
+        async with server.running(**variables):
+            assert await server.statuses(account, FIRST) == [200, 403]
+
+
 async def test_all_nodes_of_several_directories_end_the_old_pair(server, tmp_path):
     (tmp_path / "disk02/photos").mkdir(parents=True)
     options = {"drives": f"{tmp_path}/disk{{01...02}}", "event": "machine.started"}

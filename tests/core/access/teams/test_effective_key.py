@@ -55,6 +55,12 @@ def test_any_admin_deny_takes_all_permissions_on_the_cluster():
             assert (key.rights, key.cluster_reason.partition(",")[0]) == (rights, reason)
 
 
+def test_admin_denies_of_all_policies_are_joined():
+    other = named_policy("other", admin_statement("Deny", "admin:Create*"), from_minio=True)
+    admin = effective(user(policies=[NO_ADMIN, other, READS]), NO_ADMIN, other, READS).parsed_policy.admin
+    assert [admin.is_denied(f"admin:{one}") for one in ("ServerInfo", "CreateUser", "Heal")] == [True, True, False]
+
+
 def test_admin_deny_counts_although_another_policy_is_described_by_the_same_words():
     staff = group("staff", ADMIN)
     denying = replace(NO_ADMIN, id="policy:consoleAdmin of the group staff")

@@ -119,6 +119,7 @@ def test_built_in_policies_allow_what_their_names_say_until_they_are_replaced():
         "diagnostics": (),
     }.items():
         built_in = BUILT_IN[policy_id(name)]
+        assert (built_in.uid, built_in.from_minio) == (b"built in", True), "stored references hold this uid"
         key = effective(user(policies=[built_in]))
         assert tuple(one for one in actions if is_allowed(key, request(one))) == wanted
         assert key.allows(Right.INSPECT) == (name == "consoleAdmin")
