@@ -7,6 +7,7 @@ from msgspec import Meta
 
 from dynafs.api.result import Result
 from dynafs.api.scalars import BucketName, Count, FilePath
+from dynafs.api.teams import Rules
 
 
 class PolicyText(Result, frozen=True, forbid_unknown_fields=True):
@@ -18,14 +19,16 @@ class PolicyText(Result, frozen=True, forbid_unknown_fields=True):
     policy: str
 
 
-class PolicyDraft(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class PolicyDraft(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
     """A policy to validate.
 
     bucket: the bucket that it is meant for, or empty for a key's policy.
+    rules: those of the named policy that it is meant for. They are ignored with a bucket.
     """
 
     policy: str
     bucket: BucketName | Literal[""] = ""
+    rules: Rules = "amazon"
 
 
 class PolicyProblem(Result, frozen=True):

@@ -7,6 +7,7 @@ from contextlib import suppress
 
 from dynafs.api.policies import PolicyProblem
 from dynafs.core.access.minio.marks import UNMARKED, Mark, parse_bucket_policy
+from dynafs.core.access.minio.user_policies import parse_user_policy
 from dynafs.core.access.policy.key_policies import key_policy_text
 from dynafs.errors import PolicyInvalid
 
@@ -21,6 +22,7 @@ def problems_of(
     is_stored: bool = False,
     key_names: Collection[str] | None = None,
     mark: Mark = UNMARKED,
+    from_minio: bool = False,
 ) -> list[PolicyProblem]:
     """Return why a policy would be refused.
 
@@ -28,9 +30,12 @@ def problems_of(
     is_stored: see `parse_policy`.
     key_names: see `key_policy_text`.
     mark: that of the bucket.
+    from_minio: whether a policy without a bucket has MinIO's meaning.
     """
     try:
-        if bucket is None:
+        if bucket is None and from_minio:
+            parse_user_policy(text)
+        elif bucket is None:
             key_policy_text(text, key_names)
         else:
             parse_bucket_policy(text, bucket, mark, is_stored=is_stored)

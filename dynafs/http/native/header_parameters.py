@@ -27,6 +27,7 @@ WRITE_CONDITIONS = (
     HeaderField("If-None-Match", "412 when one of the tags is the object's ETag; `*` for any object", _TAGS),
 )
 RULES_CONDITION = (HeaderField("If-Match", "412 unless the setting still has the ETag that a GET returned", _TAGS),)
+NAMED_CONDITIONS = (*RULES_CONDITION, HeaderField("If-None-Match", "`*`: 412 if another one has this name", _TAGS))
 QUOTA_CONDITION = (HeaderField("If-Match", '412 unless the limits are "FILES/BYTES", such as "1000/null"', _TAGS),)
 FORMATS = (HeaderField(FORMAT, "`2` includes what clients of 0.2.0 cannot decode; else it is hidden and kept", _TEXT),)
 SPEC_FORMATS = (

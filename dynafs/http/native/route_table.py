@@ -98,6 +98,7 @@ from dynafs.http.native.header_parameters import (
     CONDITIONS,
     DIGESTS,
     FORMATS,
+    NAMED_CONDITIONS,
     QUOTA_CONDITION,
     RANGE,
     REPEATABLE,
@@ -591,7 +592,8 @@ TEAMS = Resource(TeamRoutes, (
     Route("GET", _NAMED_POLICY, Action.OPERATE, TeamRoutes.show_policy, "Show a named policy", NamedPolicy, 200,
           policy_name),
     Route("PUT", _NAMED_POLICY, Action.MANAGE_KEYS, TeamRoutes.put_policy, "Create or replace a named policy", None,
-          204, policy_name, takes=JsonBody(NamedPolicyText, _OF_KEY, size_bytes_max=LARGE), others=_TEAMS_REFUSED),
+          204, policy_name, takes=JsonBody(NamedPolicyText, _OF_KEY, size_bytes_max=LARGE),
+          headers=NAMED_CONDITIONS, others=_POLICY_REFUSED),
     Route("DELETE", _NAMED_POLICY, Action.MANAGE_KEYS, TeamRoutes.remove_policy, "Delete a named policy", None, 204,
           policy_name, others={409: ("the policy is attached", None)}),
 ))  # fmt: skip

@@ -21,10 +21,12 @@ from dynafs.core.access.teams.records import (
     without_references,
 )
 from dynafs.core.access.teams.roster import Roster
+from dynafs.core.files.write_condition import WriteCondition
 from dynafs.errors import NotFound, Overloaded, QuorumError, RequestInvalid
 from dynafs.local.ports import Clock
 from dynafs.objects.catalog.key_changes import KeyChanges
 from dynafs.objects.catalog.key_records import RECORDS_AT_ONCE, KeyRecords, missing
+from dynafs.objects.catalog.policies import policy_etag
 
 
 class Attachments(NamedTuple):
@@ -58,17 +60,23 @@ class Teams:
                 raise missing(record_id)
         return {name_of(one): found[one] for one in wanted}
 
-    async def put_policy(self, name: str, document: str, *, from_minio: bool | None = None) -> AccessKey:
-        """Create or replace a named policy. Raises PolicyInvalid.
+    async def put_policy(
+        self, name: str, document: str, *, from_minio: bool | None = None, only_if: WriteCondition | None = None
+    ) -> AccessKey:
+        """Create or replace a named policy. Raises PolicyInvalid, PreconditionFailed.
 
         from_minio: whether it has MinIO's meaning. By default it keeps its meaning, and a new one has Amazon's.
         """
         new = self._new(policy_id(name))
 
         def put(found: AccessKey | None) -> AccessKey | None:
+            failure = only_if and only_if.failure_of_etag(policy_etag(found.policy) if found else None)
             found = found or new
             is_minio = found.from_minio if from_minio is None else from_minio
-            return with_document(found, document, new.created_unix_ms, is_minio=is_minio)
+            changed = with_document(found, document, new.created_unix_ms, is_minio=is_minio)
+            if failure and changed != found:  # a retry finds its own policy
+                raise failure
+            return changed
 
         policy = await self._changes.change(new.id, put)
         assert policy is not None

@@ -85,7 +85,8 @@ class PolicyRoutes:
                 call.caller.key, Action.PUT_POLICY, bucket, None, call.access.context
             )
             mark = mark if decision.is_allowed else UNMARKED
-        return json_response(PolicyProblems(problems_of(call.body.policy, bucket, mark=mark)))
+        problems = problems_of(call.body.policy, bucket, mark=mark, from_minio=call.body.rules == "minio")
+        return json_response(PolicyProblems(problems))
 
     async def _change_key(self, request: Request, key_id: str, text: str) -> None:
         only_if = write_condition_of(request.headers)

@@ -19,11 +19,13 @@ from dynafs.core.access import AccessKey, check_key_id
 from dynafs.core.access.teams.records import BUILT_IN, check_team_name, group_id, kind_of, name_of, policy_id
 from dynafs.core.access.teams.roster import Roster
 from dynafs.errors import PolicyInvalid, RequestInvalid
+from dynafs.http.headers.fields import write_condition_of
 from dynafs.http.native.operating.policies import valid_policy
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call, PlainCall
 from dynafs.objects.catalog.key_records import RECORDS_AT_ONCE
+from dynafs.objects.catalog.policies import policy_etag
 from dynafs.services import Services
 
 
@@ -104,15 +106,19 @@ class TeamRoutes:
 
     async def show_policy(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Show one named policy."""
-        return json_response(_policy(await self._records.require(policy_id(call.target)), await self._teams.roster()))
+        shown = _policy(await self._records.require(policy_id(call.target)), await self._teams.roster())
+        return json_response(shown, headers={"ETag": f'"{policy_etag(shown.policy)}"'})
 
     async def put_policy(self, call: Call[str, NoQuery, NamedPolicyText]) -> web.StreamResponse:
         """Create or replace a named policy."""
         text = call.body.policy
         from_minio = None if call.body.rules is None else call.body.rules == "minio"
+        only_if = write_condition_of(call.request.headers)
         await self._confirm_operator(call.caller.key)
         try:
-            await self._teams.put_policy(call.target, text.removeprefix("\ufeff"), from_minio=from_minio)
+            await self._teams.put_policy(
+                call.target, text.removeprefix("\ufeff"), from_minio=from_minio, only_if=only_if
+            )
         except PolicyInvalid:
             if from_minio is None and (found := await self._records.read(policy_id(call.target))):
                 from_minio = found.from_minio
