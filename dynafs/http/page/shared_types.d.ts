@@ -5,6 +5,7 @@ type Bucket = import("./static/js/files/buckets.js").Bucket;
 type Child = import("./static/js/element.js").Child;
 type Context = import("./static/js/main.js").Context;
 type Display = import("./static/js/activity/trace.js").Display;
+type Draw = import("./static/js/keys/list_view.js").Draw;
 type Entry = import("./static/js/files/listing.js").Entry;
 type FileAction = import("./static/js/files/bulk.js").FileAction;
 type FolderMode = import("./static/js/router.js").FolderMode;

@@ -24,6 +24,14 @@ async def test_a_key_is_disabled_and_enabled(open_page, expect):
     await expect(row).to_contain_text("Disabled")
     assert await status() == 401
     await press(page, f"Enable {ODD_SHOWN}")
+    await expect(row).to_contain_text("Never expires")
+    assert await status() == 200
+
+    # as earlier releases disabled a key
+    await api(page, "POST", f"{address}/expire", {"expires_unix_ms": 1})
+    await page.reload()
+    await expect(row).to_contain_text("Disabled")
+    await press(page, f"Enable {ODD_SHOWN}")
     await dialog.get_by_role("combobox").select_option("at a time…")
     await dialog.locator("input").fill("2001-01-01T12:00")
     await press(page, "Enable")

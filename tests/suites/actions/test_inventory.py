@@ -27,6 +27,8 @@ WITHOUT_ROW = {
         group enable, group delete, named-policy set, named-policy list, named-policy show, named-policy delete,
         account create, account list, account show, account set, account set-secret, account revoke, key attach,
         key detach, key disable, key enable""",
+    "Every row also meets older releases, which have no teams. tests/http/page/test_teams.py has the races.": """
+        teams/credentials.js, teams/groups.js, teams/names.js, teams/policies.js""",
     "It is a step of another row.": """
         fs.put_file, fs.get_file, fs.cp_file, fs.mv_file, files/deletes.js, files/places.js, files/bucket_rules.js""",
     "It runs a node, or works on a machine's own disks.": """

@@ -190,3 +190,13 @@ async def test_views_are_drawn_without_a_refused_call(prepare):
             await page.locator(sign).first.wait_for()
             await page.evaluate("readsEnded()")
     assert not problems
+
+
+@pytest.mark.parametrize("stage", ["n1"], indirect=True)
+async def test_console_disables_a_key_at_a_new_node_beside_old_ones(stage, prepare):
+    """Old nodes would ignore the flag, so the key gets an expiry."""
+    scene = await prepare(NAMED["keys/expiry.js"])
+    stage.relay.node_url = stage.cluster.url("n3")
+    buttons = "view.append(...it.expiryButtons(key, nothing))"
+    assert not await operator_table.in_view("keys/expiry.js", buttons, "Disable $B-name", "Disable")(scene)
+    assert not await scene.unmet({"key": "!expires_unix_ms=0"})

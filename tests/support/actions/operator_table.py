@@ -95,7 +95,7 @@ def staging(name, arguments, sign):
 
 def in_view(module, call, *steps):
     """Show what `call` puts into `view`. `key` is the scene's key as the list has it."""
-    key = "const key = await (await load('api.js')).call('GET', `/v1/keys/${bucket}`);" if "(key" in call else ""
+    key = "const key = await (await load('api.js')).call('GET', `/v1/keys/${bucket}`);" if "key," in call else ""
     return console(module, f"{key} await showUntilSaved((view) => {call})", *steps)
 
 
@@ -155,7 +155,9 @@ CONSOLE = [
     edit("access/grants.js", console("access/grants.js", "await it.changeGrant(bucket, 'allow', 'ours', ['read'])"),
          "ours", GRANT, key, at="key"),
     edit("keys/expiry.js",
-         in_view("keys/expiry.js", "view.append(...it.expiryButtons(key, nothing))", "Disable $B-name", "Disable"),
+         # as older nodes show a key, so that all releases store the same
+         in_view("keys/expiry.js", "view.append(...it.expiryButtons({...key, is_disabled: undefined}, nothing))",
+                 "Disable $B-name", "Disable"),
          "!expires_unix_ms=0", GRANT, key, at="key"),
     edit("keys/overview.js",
          in_view("keys/overview.js",

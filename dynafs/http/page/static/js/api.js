@@ -41,6 +41,15 @@ export function whenUnauthorized(action) {
   onUnauthorized = action;
 }
 
+/** Put off what `whenUnauthorized` does while the page shows something that would be lost. @param {() => Promise<unknown>} work */
+export async function withoutLogin(work) {
+  const action = onUnauthorized;
+  let isAsked = false;
+  onUnauthorized = () => (isAsked = true);
+  await work().finally(() => (onUnauthorized = action));
+  if (isAsked) action();
+}
+
 /**
  * @typedef {object} CallOptions
  * @property {Record<string, string | number | boolean | null | undefined>} [query] null and undefined leave a field out

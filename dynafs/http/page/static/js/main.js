@@ -19,12 +19,16 @@ import { showProviders } from "./providers/overview.js";
 import { currentRoute, startRouting } from "./router.js";
 import { account, mayUse, openSession } from "./session.js";
 import { makeShell } from "./shell.js";
+import { showCredentials } from "./teams/credentials.js";
+import { showGroups } from "./teams/groups.js";
+import { showPolicies } from "./teams/policies.js";
 import { Transfers } from "./transfers/queue.js";
 import { askForTaken } from "./transfers/taken.js";
 import { showTransfers, showTray } from "./transfers/tray.js";
 
 /** @typedef {{view: HTMLElement, route: import("./router.js").Route, transfers: Transfers, session: Session, signal: AbortSignal}} Context */
 
+const KEY_VIEWS = new Map([["groups", showGroups], ["policies", showPolicies], ["credentials", showCredentials], ["sign-on", showProviders]]);
 /** @type {Record<string, (context: Context) => void | Promise<void>>} */
 const VIEWS = {
   files: (context) => (context.route.parts[0] ? showFolder(context) : showBuckets(context)),
@@ -34,7 +38,8 @@ const VIEWS = {
   machines: showMachine,
   nodes: showNode,
   activity: (context) => (["requests", "top"].includes(context.route.parts[0]) ? showTrace(context) : showActivity(context)),
-  keys: (context) => (context.route.parts[0] === "sign-on" ? showProviders(context) : showKeys(context)),
+  keys: (context) => (KEY_VIEWS.get(context.route.parts[0]) ?? showKeys)(context),
+  credentials: showCredentials,
   targets: showTargets,
 };
 /** Views that belong to a place under another name. @type {Record<string, string>} */

@@ -1,5 +1,6 @@
 /** The access key of this visit, by a session cookie; none on a node that needs no key. */
 
+import { nameOf } from "./access/grants.js";
 import { beginSession, call, endSession, whenUnauthorized } from "./api.js";
 import { fill, h } from "./element.js";
 import { learnEndpoints } from "./endpoints.js";
@@ -12,6 +13,7 @@ import { finishSignOn, signOnButtons } from "./sign_on.js";
  * @typedef {object} Session
  * @property {string} id @property {string} name @property {boolean} needs_key @property {number} expires_unix_ms
  * @property {Record<string, string[]>} grants @property {string[]} rights
+ * @property {boolean} [self_service] absent if the node's release has no teams
  * @property {import("./endpoints.js").Endpoints | null} [endpoints]
  */
 
@@ -29,6 +31,8 @@ export async function openSession() {
 /** @param {Session} session @param {string} place @returns {boolean} whether the key may use a part of the console */
 export function mayUse(session, place) {
   if (place === "keys" || place === "targets") return session.rights.includes("operate");
+  // Operators find theirs under Keys.
+  if (place === "credentials") return Boolean(session.self_service) && !mayUse(session, "keys");
   if (place === "cluster" || place === "activity") return session.rights.length > 0;
   return true;
 }
@@ -89,5 +93,5 @@ export function account(session) {
   const help = h("button", { class: "plain", onclick: showKeyboardHelp }, h("kbd", {}, "?"), "Keyboard");
   if (!session.needs_key) return [help];
   const out = h("button", { class: "plain out", onclick: logOut }, icon("exit"), "Log out");
-  return [help, out, h("span", { title: session.id }, `${session.id.startsWith("sso:") ? "User" : "Key"}: ${session.name || session.id}`)];
+  return [help, out, h("span", { title: session.id }, `${session.id.startsWith("sso:") ? "User" : "Key"}: ${nameOf(session)}`)];
 }

@@ -12,6 +12,7 @@ const PLACES = [
   ["cluster", "Cluster", "/ui/cluster"],
   ["activity", "Activity", "/ui/activity"],
   ["keys", "Keys", "/ui/keys"],
+  ["credentials", "Credentials", "/ui/credentials"],
   ["targets", "Webhooks", "/ui/targets"],
 ];
 
@@ -37,7 +38,7 @@ export function makeShell(isAllowed, onback) {
   const links = new Map(
     PLACES.filter(([place]) => isAllowed(place)).map(([place, title, address]) => {
       const count = h("span", { class: "count", hidden: true });
-      return [place, { count, link: h("a", { class: "place", href: address }, icon(place), h("span", {}, title), count) }];
+      return [place, { count, link: h("a", { class: "place", href: address }, icon(place === "credentials" ? "keys" : place), h("span", {}, title), count) }];
     }),
   );
   const view = h("main", { tabindex: "-1" });

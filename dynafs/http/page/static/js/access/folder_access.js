@@ -8,7 +8,7 @@ import { icon } from "../icons.js";
 import { ask, command, noteFailure } from "../notes.js";
 import { ignoredAclsWarning } from "./acls.js";
 import { check, checkAccess } from "./check.js";
-import { ANONYMOUS, changeGrant, grantChip, grantsOf, isExpired, keyOptions, rightBoxes, scopeOf } from "./grants.js";
+import { ANONYMOUS, changeGrant, grantChip, grantsOf, isExpired, keyOptions, nameOf, rightBoxes, scopeOf } from "./grants.js";
 import { everyoneCan, publicActions } from "./public.js";
 
 const PUBLIC_LEVELS = [
@@ -74,10 +74,10 @@ function keysSection(keys, bucket, folder, onchanged) {
   const path = `${bucket}/${folder}`;
   const isWithin = (/** @type {string} */ scope) => scope === scopeOf(bucket, folder) || scope.startsWith(path);
   const isAbove = (/** @type {string} */ scope) => path.startsWith(scope.endsWith("*") ? scope.slice(0, -1) : scope.replace(/[^/]$/, "$&/"));
-  const rows = keys.filter((key) => !isExpired(key)).flatMap((key) => {
+  const rows = keys.filter((key) => !isExpired(key) && !key.is_disabled).flatMap((key) => {
     // Removing a wider grant would reach beyond this folder.
     const chips = Object.entries(grantsOf(key)).filter(([scope]) => isWithin(scope) || isAbove(scope)).map(([scope, rights]) => grantChip(key, scope, rights, isWithin(scope) ? onchanged : null));
-    const name = key.id === ANONYMOUS ? "Everyone" : key.name || key.id;
+    const name = key.id === ANONYMOUS ? "Everyone" : nameOf(key);
     return chips.length ? [h("li", { "data-key": key.id }, h("span", { title: key.id }, name), h("ul", { class: "grants" }, chips))] : [];
   });
   const allow = h("button", { type: "button", onclick: () => allowKey(keys, bucket, folder).then(onchanged) }, icon("add"), "Allow a key…");
@@ -87,7 +87,7 @@ function keysSection(keys, bucket, folder, onchanged) {
     {},
     h("header", {}, h("h2", {}, "Grants"), checkButton, allow),
     rows.length ? h("ul", { class: "grantees" }, rows) : h("p", {}, "No key has a grant here."),
-    h("p", { class: "soft" }, "Policies and bucket ownership are not listed. The check takes them into account."),
+    h("p", { class: "soft" }, "Policies, groups and bucket ownership are not listed. The check takes them into account."),
   );
 }
 

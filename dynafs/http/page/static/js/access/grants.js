@@ -12,6 +12,9 @@ import { note, noteFailure } from "../notes.js";
  * @property {Record<string, string[]>} [full_grants] if `grants` omits rights that older clients do not know
  * @property {{provider: string, match: Record<string, string[]>, like?: Record<string, string[]>}} [trust] who gets it, if it is a role
  * @property {string[]} [warnings] if a role admits other users than it seems to
+ * @property {boolean} [is_disabled] @property {boolean} [self_service] absent if the node's release has no teams
+ * @property {string[]} [groups] @property {string[]} [policies] @property {string} [username]
+ * @property {string} [parent] @property {string} [description] of a service account
  * @property {string[]} [notes] likely mistakes, such as a grant for a missing bucket
  */
 
@@ -22,6 +25,9 @@ const RIGHTS = [...FOLDER_RIGHTS, "admin", "create"];
 /** @param {string} id */
 export const keyUrl = (id) => `/v1/keys/${encodeURIComponent(id)}`;
 
+/** An import gave all its users the same name. @param {{id: string, name?: string}} key */
+export const nameOf = ({ id, name }) => (name && name !== "MinIO: user" ? name : id);
+
 /** @param {Key} key */
 export const grantsOf = (key) => key.full_grants ?? key.grants;
 
@@ -30,7 +36,7 @@ export const isExpired = (key) => key.expires_unix_ms > 0 && key.expires_unix_ms
 
 /** @param {Key[]} keys @returns {Record<string, string>} options for a select; names need not be unique */
 export function keyOptions(keys) {
-  return Object.fromEntries(keys.filter(({ id }) => id !== ANONYMOUS).map(({ id, name }) => [id, name && name !== id ? `${name} (${id})` : id]));
+  return Object.fromEntries(keys.filter(({ id }) => id !== ANONYMOUS).map((key) => [key.id, nameOf(key) === key.id ? key.id : `${key.name} (${key.id})`]));
 }
 
 /** @param {string} bucket @param {string} folder or "" @returns {string} */

@@ -1,10 +1,10 @@
-/** The editor for the policy of a bucket or key. The node validates it during typing. */
+/** The editor for the policy of a bucket or key, or a named one. The node validates it during typing. */
 
 import { ApiError, call, readForEditing, sentence } from "../api.js";
 import { fill, h, redraw, verbatim } from "../element.js";
 import { ask, note, noteFailure } from "../notes.js";
 import { ignoredAclsWarning } from "./acls.js";
-import { keyUrl } from "./grants.js";
+import { keyUrl, nameOf } from "./grants.js";
 import { KEY_EXAMPLES, bucketExamples } from "./policy_examples.js";
 
 /** @typedef {{message: string, line: number, column: number}} Problem line and column count from 1 */
@@ -22,21 +22,16 @@ export function editBucketPolicy(bucket) {
 /** @param {Key} key */
 export function editKeyPolicy(key) {
   const text = "An Allow adds to the key's grants. A Deny overrides any Allow or grant.";
-  return editPolicy(`${keyUrl(key.id)}/policy`, `Policy of the key “${key.name || key.id}”`, text, "").catch(noteFailure);
+  return editPolicy(`${keyUrl(key.id)}/policy`, `Policy of the key “${nameOf(key)}”`, text, "").catch(noteFailure);
 }
 
 /** @param {string} path @param {string} title @param {string} text @param {string} bucket "" for a key @returns {Promise<boolean>} whether it has changed */
 async function editPolicy(path, title, text, bucket) {
   const { value, headers } = await readForEditing(path);
-  const editor = new PolicyEditor(value.policy, bucket);
+  const editor = new PolicyEditor(value.policy, { bucket });
   const read = async () => {
     if (!editor.isChanged) return "";
-    try {
-      if (editor.isEmpty) await call("DELETE", path, { headers });
-      else await call("PUT", path, { json: { policy: editor.area.value }, headers });
-    } catch (error) {
-      throw error instanceof ApiError ? editor.explain(error) : error;
-    }
+    await editor.save((policy) => (policy ? call("PUT", path, { json: { policy }, headers }) : call("DELETE", path, { headers })));
     return editor.isEmpty ? "Policy removed" : "Policy saved";
   };
   const outcome = await ask({ title, content: [h("p", { class: "soft" }, text), ...(bucket ? [ignoredAclsWarning()] : []), editor.element], submit: "Save policy", hasChanges: () => editor.isChanged, read });
@@ -44,10 +39,14 @@ async function editPolicy(path, title, text, bucket) {
   return Boolean(outcome);
 }
 
-class PolicyEditor {
-  /** @param {string} text @param {string} bucket */
-  constructor(text, bucket) {
+export class PolicyEditor {
+  /** @param {string} text @param {{bucket?: string, rules?: string, isRequired?: boolean, examples?: Record<string, string>}} options `rules` is "minio" for a policy with MinIO's meaning */
+  constructor(text, { bucket = "", rules, isRequired = false, examples = bucket ? bucketExamples(bucket) : KEY_EXAMPLES }) {
     this.bucket = bucket;
+    // Older nodes refuse the field.
+    this.rules = rules === "minio" ? rules : undefined;
+    this.isRequired = isRequired;
+    this.examples = examples;
     this.timer = 0;
     /** Only saving checks a principal against the key, so validation must not overrule it. @type {{policy: string, problem: Problem} | null} */
     this.refused = null;
@@ -84,11 +83,11 @@ class PolicyEditor {
   async validate() {
     const policy = this.area.value;
     if (this.isEmpty) {
-      const examples = Object.entries(this.bucket ? bucketExamples(this.bucket) : KEY_EXAMPLES).map(([label, text]) => [label, () => this.replace(text)]);
-      this.show("soft", `${this.saved ? "Saving removes the policy" : "There is no policy"}. Examples:`, Object.fromEntries(examples));
+      const examples = Object.entries(this.examples).map(([label, text]) => [label, () => this.replace(text)]);
+      this.show("soft", `${this.saved && !this.isRequired ? "Saving removes the policy" : "There is no policy"}. Examples:`, Object.fromEntries(examples));
       return;
     }
-    const found = await call("POST", "/v1/policies/validate", { json: { policy, bucket: this.bucket } }).catch((error) => error);
+    const found = await call("POST", "/v1/policies/validate", { json: { policy, bucket: this.bucket, rules: this.rules } }).catch((error) => error);
     if (policy !== this.area.value) return;
     if (found instanceof Error) this.show("bad", found.message);
     else if (found.problems.length) this.showProblem(found.problems[0]);
@@ -111,10 +110,20 @@ class PolicyEditor {
     this.show("bad", sentence(`Line ${problem.line}, column ${problem.column}: ${problem.message}`), { "Go to error": () => this.goTo(problem) }, problem.line);
   }
 
-  /** @param {ApiError} error why the text was not saved @returns {ApiError} what the dialog says below */
-  explain(error) {
+  /** @param {(policy: string) => Promise<any>} send gets the text, "" for none @param {string} [conflict] what the status 412 means */
+  async save(send, conflict = "someone else has changed this policy. Copy your text, then open the policy again.") {
+    if (this.isEmpty && this.isRequired) throw new ApiError("Write a policy, or start from an example.", 0, "request_invalid");
+    try {
+      return (await send(this.isEmpty ? "" : this.area.value)) ?? true;
+    } catch (error) {
+      throw error instanceof ApiError ? this.explain(error, conflict) : error;
+    }
+  }
+
+  /** @param {ApiError} error why the text was not saved @param {string} conflict @returns {ApiError} what the dialog says below */
+  explain(error, conflict) {
     const saying = (/** @type {string} */ text) => new ApiError(`Not saved: ${text}`, error.status, error.code);
-    if (error.status === 412) return saying("someone else has changed this policy. Copy your text, then open the policy again.");
+    if (error.status === 412) return saying(conflict);
     const [problem] = error.evidence.problems ?? [];
     if (!problem) return error;
     this.refused = { policy: this.area.value, problem };

@@ -14,6 +14,12 @@ export function bucketExamples(bucket) {
 
 const HOME = "${aws:username}/*";
 
+/** A Deny alone would leave a service account with nothing. */
+export const ACCOUNT_EXAMPLES = {
+  "Read only": policy({ Sid: "ReadOnly", Effect: "Allow", Action: ["s3:GetObject", "s3:ListBucket"], Resource: "arn:aws:s3:::*" }),
+  "One bucket": policy({ Sid: "OneBucket", Effect: "Allow", Action: "s3:*", Resource: ["arn:aws:s3:::photos", "arn:aws:s3:::photos/*"] }),
+};
+
 export const KEY_EXAMPLES = {
   "Home folder": policy(
     { Sid: "ListHome", Effect: "Allow", Action: ["s3:ListBucket", "s3:ListBucketVersions"], Resource: "arn:aws:s3:::home", Condition: { StringLike: { "s3:prefix": HOME } } },

@@ -1,5 +1,6 @@
 /** A search of the audit logs of all nodes. */
 
+import { nameOf } from "../access/grants.js";
 import { call } from "../api.js";
 import { fill, h, tableHead } from "../element.js";
 import { field, select, textInput } from "../fields.js";
@@ -103,7 +104,8 @@ function summary(found, hasMore, hasGaps) {
 function row({ node, operation, effects, entry }) {
   const line = (/** @type {Effect} */ effect) => effectLine(effect, entry);
   const rest = effects.slice(EFFECTS_SHOWN);
-  const names = [entry.key_name !== entry.key && entry.key_name, entry.session && `session ${entry.session_name || entry.session}`];
+  const name = nameOf({ id: entry.key, name: entry.key_name });
+  const names = [name !== entry.key && name, entry.parent && `service account of ${entry.parent}`, entry.session && `session ${entry.session_name || entry.session}`];
   const remarks = [entry.rule && `rule ${entry.rule}`, entry.denied_by, entry.sent_bytes && !entry.error && `${size(entry.sent_bytes)} sent`, entry.suppressed && `and ${count(entry.suppressed)} more refusals of this client`];
   return h(
     "tr",

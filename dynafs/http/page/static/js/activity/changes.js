@@ -1,5 +1,6 @@
 /** The latest entries of the audit log, in words: who did what, and what was refused. */
 
+import { nameOf } from "../access/grants.js";
 import { call } from "../api.js";
 import { h, redraw } from "../element.js";
 import { ago, count, counted, moment } from "../format.js";
@@ -11,7 +12,7 @@ const SHOWN = 15;
  * @typedef {object} Entry
  * @property {string} time @property {string} request @property {string} key @property {string} address @property {string} method
  * @property {string} path @property {number} status @property {string} [error] @property {number} [suppressed]
- * @property {any} [details] @property {string} [operation] @property {string} [bucket] @property {string} [file]
+ * @property {any} [details] @property {string} [operation] @property {string} [bucket] @property {string} [file] @property {string} [parent]
  */
 
 /** @typedef {(name: string, details: any) => string} Words from what the path names, and the body */
@@ -35,8 +36,17 @@ const ACTIONS = [
   [/^DELETE \/v1\/uploads\/.+()$/, () => "gave up an upload"],
   [/^POST \/v1\/keys()$/, (_, key) => `made the key ${key?.name || key?.id || ""}`],
   [/^DELETE \/v1\/keys\/([^/]+)\/sessions$/, (name) => `ended the sessions of ${name}`],
-  [/^DELETE \/v1\/keys\/(.+)/, (name) => `revoked the key ${name}`],
-  [/^POST \/v1\/keys\/([^/]+)/, (name) => `changed the key ${name}`],
+  [/^DELETE \/v1\/keys\/([^/]+)$/, (name) => `revoked the key ${name}`],
+  [/^(?:POST|PUT|DELETE) \/v1\/keys\/([^/]+)/, (name) => `changed the key ${name}`],
+  [/^PUT \/v1\/groups\/([^/]+)$/, (name) => `made the group ${name}`],
+  [/^DELETE \/v1\/groups\/([^/]+)$/, (name) => `deleted the group ${name}`],
+  [/^POST \/v1\/groups\/([^/]+)/, (name) => `changed the group ${name}`],
+  [/^PUT \/v1\/named-policies\/(.+)/, (name) => `saved the policy ${name}`],
+  [/^DELETE \/v1\/named-policies\/(.+)/, (name) => `deleted the policy ${name}`],
+  [/^POST \/v1\/accounts()$/, () => "made a service account"],
+  [/^POST \/v1\/accounts\/(.+)/, (name) => `changed the service account ${name}`],
+  [/^DELETE \/v1\/accounts\/(.+)/, (name) => `revoked the service account ${name}`],
+  [/^POST \/v1\/session\/secret()$/, () => "replaced its own secret"],
   [/^POST \/v1\/session()$/, () => "logged in"],
   [/^POST \/v1\/login\/([^/]+)/, (name) => `logged in through the provider ${name}`],
   [/^POST \/v1\/providers\/.+()$/, (_, revoked) => `ended the sessions of ${revoked?.user ?? "a user"}`],
@@ -64,7 +74,7 @@ export function keysIn(entries) {
 /** @param {AbortSignal} signal @returns {Promise<Map<string, string>>} the names of the keys by id, none if they cannot be listed */
 export async function keyNames(signal) {
   const { keys } = await call("GET", "/v1/keys", { signal }).catch(() => ({ keys: [] }));
-  return new Map(keys.map((/** @type {{id: string, name: string}} */ { id, name }) => [id, name]));
+  return new Map(keys.map((/** @type {Key} */ key) => [key.id, nameOf(key)]));
 }
 
 /** @param {HTMLElement} section @param {Entry[]} entries the newest first @param {Map<string, string>} names of keys */
@@ -103,7 +113,7 @@ function row({ entry, who, what, outcome, times }, names) {
     "li",
     { "data-key": entry.request },
     h("time", { class: "soft", title: moment(time_unix_ms) }, ago(time_unix_ms)),
-    h("span", { class: "path" }, h("strong", { title: who }, names.get(who) || who), ` ${what}`, times > 1 && ` (${count(times)} times)`, outcome && h("span", { class: "bad" }, ` ${outcome}`)),
+    h("span", { class: "path" }, h("strong", { title: who }, names.get(who) || who), entry.parent && ` (service account of ${entry.parent})`, ` ${what}`, times > 1 && ` (${count(times)} times)`, outcome && h("span", { class: "bad" }, ` ${outcome}`)),
     h("span", { class: "soft address" }, entry.address),
   );
 }

@@ -1,15 +1,15 @@
 /** When a key ends: changing its expiry, and disabling and enabling it. */
 
-import { isExpired, keyUrl } from "../access/grants.js";
+import { isExpired, keyUrl, nameOf } from "../access/grants.js";
 import { ApiError, call } from "../api.js";
 import { h } from "../element.js";
 import { field, timeField } from "../fields.js";
 import { moment } from "../format.js";
-import { icon } from "../icons.js";
-import { ask, confirmByTyping, note, noteFailure } from "../notes.js";
+import { ask, confirmByTyping, note } from "../notes.js";
+import { rowButtons } from "./list_view.js";
 
 const DAY_MS = 24 * 3600 * 1000;
-/** A disabled key is one that expired in 1970, as after an import from MinIO. Nodes of every release refuse it. */
+/** Roles, and keys while a node may be too old to know of disabling, are disabled by an expiry in 1970. Nodes of every release refuse them. */
 const DISABLED_UNIX_MS = DAY_MS;
 const LIFETIMES = [
   ["0", "never"],
@@ -23,15 +23,15 @@ const LIFETIMES = [
 /** @param {Key} key */
 const isDisabled = (key) => key.expires_unix_ms > 0 && key.expires_unix_ms <= DISABLED_UNIX_MS;
 
-/** @param {Key} key */
-const nameOf = (key) => key.name || key.id;
-
 /** @param {Key} key @param {number} expires_unix_ms @returns {Promise<Key>} */
 const setExpiry = (key, expires_unix_ms) => call("POST", `${keyUrl(key.id)}/expire`, { json: { expires_unix_ms } });
 
 /** @param {Key} key */
-export function expiryInWords(key) {
-  if (isDisabled(key)) return "Disabled";
+export const stateOf = (key) => h("span", { class: key.is_disabled || isExpired(key) ? "bad" : "" }, expiryInWords(key));
+
+/** @param {Key} key */
+function expiryInWords(key) {
+  if (key.is_disabled || isDisabled(key)) return "Disabled";
   return key.expires_unix_ms ? `${isExpired(key) ? "Expired" : "Expires"} ${moment(key.expires_unix_ms)}` : "Never expires";
 }
 
@@ -57,21 +57,21 @@ export function expiryFields(current) {
 
 /** Asks the node, since another tab may have logged in anew. @param {Key} key @returns {Promise<string>} empty if this login outlives the key */
 export async function lockoutWarning(key) {
-  const { id } = await call("GET", "/v1/session");
+  const { id, parent } = await call("GET", "/v1/session");
   const after = "Only another key with the permission operate, or the dynafs command on a node's machine, can let you in again.";
   if (id === key.id) return `You are logged in with this key, and are logged out when it ends. ${after}`;
+  if (parent === key.id) return `You are logged in with a service account of this key, and are logged out when it ends. ${after}`;
   // A session does not name its roles.
   return key.trust && id.startsWith("sso:") ? `If your own login has this role, you are logged out when it ends. ${after}` : "";
 }
 
 /** @param {Key} key @param {() => Promise<void>} draw @returns {HTMLElement[]} */
 export function expiryButtons(key, draw) {
-  /** @param {string} text @param {string} label @param {string} picture @param {(key: Key) => Promise<void>} act */
-  const button = (text, label, picture, act) =>
-    h("button", { class: "plain", "aria-label": `${label} ${nameOf(key)}`, onclick: () => act(key).then(draw, noteFailure) }, icon(picture), text);
-  if (isDisabled(key)) return [button("Enable", "Enable", "play", editExpiry)];
-  const expiry = button("Expiry", "Expiry of", "clock", editExpiry);
-  return isExpired(key) ? [expiry] : [button("Disable", "Disable", "pause", disable), expiry];
+  const button = rowButtons(nameOf(key), draw);
+  const expiry = button("Expiry", "clock", () => editExpiry(key));
+  if (key.is_disabled) return [button("Enable", "play", () => call("POST", `${keyUrl(key.id)}/enable`), "Enable"), expiry];
+  if (isDisabled(key)) return [button("Enable", "play", () => editExpiry(key), "Enable")];
+  return isExpired(key) ? [expiry] : [button("Disable", "pause", () => disable(key), "Disable"), expiry];
 }
 
 /** @param {Key} key */
@@ -81,7 +81,7 @@ async function editExpiry(key) {
   const fields = expiryFields(isExpired(key) ? null : key.expires_unix_ms);
   /** @type {HTMLElement[]} */
   const content = [...fields.content];
-  if (isExpired(key)) content.push(h("p", { class: "soft" }, "It works again as before, and so do its links and sessions that have not run out."));
+  if (isExpired(key) && !key.is_disabled) content.push(h("p", { class: "soft" }, "It works again as before, and so do its links and sessions that have not run out."));
   else if (warning) content.push(h("p", { class: "attention" }, warning));
   const read = async () => {
     const wanted = fields.read();
@@ -97,15 +97,22 @@ async function editExpiry(key) {
 
 /** @param {Key} key */
 async function disable(key) {
+  const byExpiry = Boolean(key.trust) || key.is_disabled === undefined;
   const name = nameOf(key);
   const warning = await lockoutWarning(key);
   const text = [
     warning,
     `Everything that uses this ${key.trust ? "role" : "key"} is refused within 5 seconds, until it is enabled again. It keeps its ${key.trust ? "" : "secret and "}permissions.`,
-    key.expires_unix_ms > 0 && `Its expiry, ${moment(key.expires_unix_ms)}, is not kept: enabling asks for a new one.`,
+    !byExpiry && !key.parent && "Its service accounts are refused, too.",
+    byExpiry && key.expires_unix_ms > 0 && `Its expiry, ${moment(key.expires_unix_ms)}, is not kept: enabling asks for a new one.`,
   ].filter(Boolean).join(" ");
   const dialog = { title: `Disable ${name}`, submit: "Disable" };
-  const act = () => setExpiry(key, DISABLED_UNIX_MS);
+  const expire = (/** @type {unknown} */ error) => {
+    if (!(error instanceof ApiError && error.code === "not_safe")) throw error;
+    note("A node is down or not upgraded, so the key is disabled by its expiry. Enabling asks for a new one.", { lasts_ms: 12000 });
+    return setExpiry(key, DISABLED_UNIX_MS);
+  };
+  const act = () => (byExpiry ? setExpiry(key, DISABLED_UNIX_MS) : call("POST", `${keyUrl(key.id)}/disable`).catch(expire));
   const done = warning ? await confirmByTyping({ ...dialog, text, name, act }) : await ask({ ...dialog, content: [h("p", {}, text)], isDanger: true, read: act });
   if (done) note(`${name} is disabled`);
 }

@@ -2,32 +2,33 @@
 
 import { ignoredAclsWarning } from "../access/acls.js";
 import { checkAccess } from "../access/check.js";
-import { ANONYMOUS, changeGrant, grantChip, grantsOf, isExpired, keyUrl } from "../access/grants.js";
+import { ANONYMOUS, changeGrant, grantChip, grantsOf, keyUrl, nameOf } from "../access/grants.js";
 import { editKeyPolicy } from "../access/policy_editor.js";
-import { ApiError, call, sentence } from "../api.js";
-import { fill, h, redraw, setTitle } from "../element.js";
-import { copyField, linkTo, s3Fields, s3Footer } from "../endpoints.js";
-import { ago, moment } from "../format.js";
+import { ApiError, call, sentence, url } from "../api.js";
+import { h } from "../element.js";
+import { s3Footer } from "../endpoints.js";
+import { field, textInput } from "../fields.js";
+import { ago, counted, moment } from "../format.js";
 import { icon } from "../icons.js";
-import { ask, command, confirmByTyping, note, noteFailure } from "../notes.js";
-import { expiryButtons, expiryFields, expiryInWords, lockoutWarning } from "./expiry.js";
+import { ask, command, confirmByTyping, note } from "../notes.js";
+import { chips, chooseGroups, choosePolicies } from "../teams/names.js";
+import { expiryButtons, expiryFields, lockoutWarning, stateOf } from "./expiry.js";
+import { filteredList, itemRow, rowButtons, showList } from "./list_view.js";
 import { rightsFields } from "./rights_fields.js";
+import { showSecret } from "./secret.js";
+
+/** How many service accounts the question about revoking their parent names. */
+const ACCOUNTS_NAMED = 10;
 
 /** @param {Context} context */
-export async function showKeys({ view, signal }) {
-  setTitle("Keys");
-  const body = h("div", { class: "view-body" });
-  const draw = async () => {
-    try {
-      const { keys, uses } = await call("GET", "/v1/keys", { signal });
-      redraw(body, keys.length ? h("ul", { class: "keys" }, keys.map((/** @type {Key} */ key) => keyRow(key, keys, uses, draw))) : nothing());
-    } catch (error) {
-      noteFailure(error);
-    }
+export function showKeys(context) {
+  const load = async (/** @type {Draw} */ draw) => {
+    /** @type {{keys: Key[], uses: Uses}} */
+    const { keys, uses } = await call("GET", "/v1/keys", { signal: context.signal });
+    return keys.map((key) => ({ words: [key.id, key.name, key.parent, ...(key.groups ?? []), ...(key.policies ?? [])], row: () => keyRow(key, keys, uses, draw) }));
   };
-  const add = h("button", { class: "primary", onclick: () => makeKey(draw) }, icon("add"), "New key");
-  fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Keys"), h("a", { class: "button", href: "/ui/keys/sign-on" }, "Single sign-on"), add), body, s3Footer());
-  await draw();
+  const list = filteredList("Filter keys", load, nothing());
+  return showList(context, "Keys", list, "New key", () => makeKey(list.draw), s3Footer());
 }
 
 function nothing() {
@@ -68,20 +69,32 @@ export function keyRow(key, keys, uses, draw, first) {
   const add = h("button", { class: "plain", onclick: () => allow(key, draw) }, icon("add"), "Allow");
   const check = h("button", { class: "plain", onclick: () => checkAccess(keys, key.id) }, icon("search"), "Check");
   const unreadable = key.is_unreadable && h("span", { class: "bad" }, "Rejected: sealed with another cluster secret. Repair it with ", h("code", {}, `dynafs key reissue ${key.id}`));
-  return h(
-    "li",
-    { class: "key", "data-key": key.id },
-    h("div", { class: "what" }, h("strong", {}, key.name || key.id), h("code", { class: "soft" }, key.id), h("span", { class: "facts soft" }, h("span", { title: moment(key.created_unix_ms) }, `Made ${ago(key.created_unix_ms)}`), h("span", { class: isExpired(key) ? "bad" : "" }, expiryInWords(key)), key.trust ? holders(key.trust) : lastUse(key, uses)), unreadable, key.warnings?.map((text) => h("span", { class: "attention" }, sentence(text)))),
-    h("ul", { class: "grants" }, cluster, grants, h("li", { class: "grants", "data-key": "actions" }, first, add, policy, check, key.id !== ANONYMOUS && expiryButtons(key, draw))),
-    h("button", { class: "plain square", onclick: () => revoke(key, draw).catch(noteFailure), title: "Revoke", "aria-label": `Revoke ${key.name || key.id}` }, icon("remove")),
-  );
+  const made = h("span", { title: moment(key.created_unix_ms) }, `Made ${ago(key.created_unix_ms)}`);
+  const facts = h("span", { class: "facts soft" }, key.parent && h("span", {}, `Service account of ${key.parent}`), made, stateOf(key), key.trust ? holders(key.trust) : lastUse(key, uses), key.self_service && h("span", {}, "Self-service"));
+  const warnings = (key.warnings ?? []).map((text) => h("span", { class: "attention" }, sentence(text)));
+  const what = [h("strong", {}, nameOf(key)), nameOf(key) !== key.id && h("code", { class: "soft" }, key.id), facts, unreadable, ...warnings];
+  // A service account has no permissions of its own.
+  const actions = [first, ...(key.parent ? [] : [add, policy]), ...userButtons(key, draw), check, ...(key.id === ANONYMOUS ? [] : expiryButtons(key, draw))];
+  const removal = rowButtons(nameOf(key), draw)("", "remove", () => revoke(key, keys), "Revoke");
+  return itemRow(key.id, what, [cluster, ...grants, ...chips("group", key.groups), ...chips("policy", key.policies)], actions, removal);
+}
+
+/** @param {Key} key @param {Draw} draw */
+function userButtons(key, draw) {
+  if (key.trust || key.id === ANONYMOUS) return [];
+  const name = nameOf(key);
+  const href = url("/ui/keys/credentials", { key: key.parent || key.id });
+  const credentials = h("a", { class: "button plain", href, "aria-label": `Credentials of ${key.parent || name}` }, icon("lock"), "Credentials");
+  if (key.parent || key.self_service === undefined) return [credentials];
+  const button = rowButtons(name, draw);
+  return [button("Groups", "group", () => chooseGroups(name, key.id)), button("Named policies", "code", () => choosePolicies(name, keyUrl(key.id))), credentials];
 }
 
 /** @param {Key} key @param {() => Promise<void>} draw */
 async function allow(key, draw) {
   const fields = rightsFields();
   const done = await ask({
-    title: `Allow ${key.name || key.id}`, content: [...fields.content, ...(key.id === ANONYMOUS ? [ignoredAclsWarning()] : [])], submit: "Allow",
+    title: `Allow ${nameOf(key)}`, content: [...fields.content, ...(key.id === ANONYMOUS ? [ignoredAclsWarning()] : [])], submit: "Allow",
     read: async () => {
       const { scope, rights, cluster } = fields.read();
       if (!scope && !cluster.length) throw new ApiError("Name a bucket, or choose a permission in the cluster.", 0, "request_invalid");
@@ -96,42 +109,47 @@ async function allow(key, draw) {
 /** @param {() => Promise<void>} draw */
 async function makeKey(draw) {
   const name = h("input", { required: true, maxlength: 100, placeholder: "backup", autocomplete: "off", autofocus: true });
+  const id = textInput({ placeholder: "generated" });
   const expiry = expiryFields(0);
   const fields = rightsFields();
   const made = await ask({
     title: "New key", submit: "Make key",
-    content: [h("label", { class: "field" }, h("span", {}, "Name"), name), ...fields.content, ...expiry.content],
+    content: [h("div", { class: "side-by-side" }, field("Name", name), field("Id (optional)", id)), ...fields.content, ...expiry.content],
     read: () => {
       const { scope, rights, cluster } = fields.read();
-      const json = { name: name.value, grants: scope ? { [scope]: rights } : {}, rights: cluster, expires_unix_ms: expiry.read() };
+      const json = { name: name.value, id: id.value.trim() || undefined, grants: scope ? { [scope]: rights } : {}, rights: cluster, expires_unix_ms: expiry.read() };
       return call("POST", "/v1/keys", { json });
     },
   });
-  if (!made) return;
-  await draw();
-  await showSecret(made);
+  if (made) await Promise.all([showSecret(made), draw()]);
 }
 
-/** @param {{key: Key, secret: string}} made */
-function showSecret({ key, secret }) {
-  const content = [
-    h("p", {}, "This is the only time that the secret is shown. Keep it in a safe place."),
-    ...(key.notes ?? []).map((text) => h("p", { class: "attention" }, sentence(text))),
-    copyField("Access key id", key.id),
-    copyField("Secret access key", secret),
-    ...s3Fields(),
-    copyField("For the dynafs command", `export DYNAFS_URL='${linkTo("")}' DYNAFS_TOKEN=${key.id}.${secret}`),
-  ];
-  return ask({ title: `Key ${key.name}`, content, submit: "Done", isResult: true, read: () => true });
-}
-
-/** @param {Key} key @param {() => Promise<void>} draw */
-async function revoke(key, draw) {
-  const name = key.name || key.id;
+/** @param {Key} key @param {Key[]} keys */
+async function revoke(key, keys) {
+  const name = nameOf(key);
   const act = () => call("DELETE", keyUrl(key.id));
   const effect = key.trust ? "Every session that has this role ends within 5 seconds." : "Everything that uses this key is refused within 5 seconds, and so are the links it signed.";
-  const text = `${await lockoutWarning(key)} ${effect}`.trim();
-  if (!(await confirmByTyping({ title: `Revoke a ${key.trust ? "role" : "key"}`, text, name, submit: "Revoke", act }))) return;
-  note(`${name} is revoked`);
-  await draw();
+  const text = [await lockoutWarning(key), effect, await endingAccounts(key), remainingAccounts(key, keys)].filter(Boolean).join(" ");
+  if (await confirmByTyping({ title: `Revoke a ${key.trust ? "role" : "key"}`, text, name, submit: "Revoke", act })) note(`${name} is revoked`);
+}
+
+/** @param {Key} key @returns {Promise<string>} */
+async function endingAccounts(key) {
+  if (key.self_service === undefined || key.parent || key.trust || key.id === ANONYMOUS) return "";
+  // A key must be revocable even if its accounts cannot be read.
+  const found = await call("GET", "/v1/accounts", { query: { parent: key.id } }).catch(() => null);
+  if (!found) return "This also revokes any service accounts that it has.";
+  return found.accounts.length ? `This also revokes its ${accountsInWords(found.accounts)}.` : "";
+}
+
+/** Earlier releases imported a service account as an independent key with its parent's user name. @param {Key} key @param {Key[]} keys */
+function remainingAccounts(key, keys) {
+  const found = keys.filter((one) => !one.parent && one.id !== key.id && one.username === key.id && one.name.startsWith("MinIO: "));
+  return found.length ? `Its ${accountsInWords(found)}, from an earlier import, must be revoked separately.` : "";
+}
+
+/** @param {Key[]} accounts */
+function accountsInWords(accounts) {
+  const ids = accounts.slice(0, ACCOUNTS_NAMED).map(({ id }) => id);
+  return `${counted(accounts.length, "service account")} (${ids.join(", ")}${accounts.length > ACCOUNTS_NAMED ? ", …" : ""})`;
 }
