@@ -24,8 +24,10 @@ from dynafs.core.access.teams.roster import Roster
 from dynafs.core.files.write_condition import WriteCondition
 from dynafs.errors import NotFound, Overloaded, QuorumError, RequestInvalid
 from dynafs.local.ports import Clock
+from dynafs.objects.catalog.access_keys import LIFETIME_S
+from dynafs.objects.catalog.expiring_cache import EXPIRED, ExpiringCache
 from dynafs.objects.catalog.key_changes import KeyChanges
-from dynafs.objects.catalog.key_records import RECORDS_AT_ONCE, KeyRecords, missing
+from dynafs.objects.catalog.key_records import PAGE_KEYS, RECORDS_AT_ONCE, KeyRecords, missing
 from dynafs.objects.catalog.policies import policy_etag
 
 
@@ -46,10 +48,24 @@ class Teams:
         self._records = records
         self._changes = changes
         self._clock = clock
+        self._recent = ExpiringCache[Roster](clock)
+        records.observe(lambda _: self._recent.clear())
 
     async def roster(self, prefix: str = "") -> Roster:
         """Return all keys, groups and named policies, or those whose id has a prefix."""
         return Roster(await self._records.all(prefix))
+
+    async def recent_roster(self) -> Roster:
+        """Return all records like `roster`, but in a large store as of the last few seconds.
+
+        This is for clients that ask about one group after another: a listing for each would take hours.
+        """
+        if (found := self._recent.get("")) and self._clock.monotonic_s() < found.until_s:
+            return found.value
+        expiry = self._recent.begin_read(LIFETIME_S)
+        roster = await self.roster()
+        self._recent.keep("", roster, expiry() if len(roster.records) > PAGE_KEYS else EXPIRED)
+        return roster
 
     async def references(self, ids: Iterable[str]) -> dict[str, bytes]:
         """Return {name: uid} for some groups or some policies, as `AccessKey.groups` and `attached` have them."""

@@ -102,3 +102,20 @@ async def test_first_deny_through_a_group_needs_every_node_and_removals_do_not(c
     assert await may(second, "alice")
     await first.teams.remove_members("staff", ["alice"])
     assert not await may(second, "alice")
+
+
+async def test_only_a_large_store_reuses_its_roster_and_never_after_a_change_of_its_own(nodes, monkeypatch):
+    first, second = nodes
+
+    async def member_count():
+        roster = await second.teams.recent_roster()
+        return len(roster.below(roster.named("group")["staff"]))
+
+    assert await member_count() == 1
+    await first.teams.remove_members("staff", ["alice"])
+    monkeypatch.setattr("dynafs.objects.teams.teams.PAGE_KEYS", 1)
+    monkeypatch.setattr("dynafs.objects.teams.teams.LIFETIME_S", 3600)
+    assert await member_count() == 0
+    assert await second.teams.recent_roster() is await second.teams.recent_roster()
+    await second.teams.add_members("staff", ["alice"])
+    assert await member_count() == 1

@@ -141,7 +141,7 @@ async def set_group_status(call: AdminCall) -> None:
 async def show_group(call: AdminCall) -> object:
     """Show a group with its members and policies."""
     group = await call.services.key_records.require(group_id(call.value("group")))
-    roster = await call.services.teams.roster()
+    roster = await call.services.teams.recent_roster()
     return {
         "name": call.value("group"),
         "status": "disabled" if group.is_disabled else "enabled",
