@@ -2,11 +2,16 @@
 
     move            copies from a running MinIO with the guide's commands
     volumes         imports what conda-forge's oldest and newest MinIO write in each layout, and the older formats
+    scripts         runs the fixed scripts of --admin, and three seeds
     interruptions   kills 30 imports or cuts their power, and fills the disk of five; each must resume. Needs root.
 
 With --random, each seed instead draws a layout, a history and policies for MinIO. Every object, version and permission
 must then be as in MinIO, before and after `dynafs minio remove`. Even seeds use the newest MinIO, odd ones the oldest.
 A refused import is counted by its reason, and goes on without what it has refused.
+
+With --admin, MinIO and dynafs run the same scripts of `mc admin` and minio-py: the fixed ones, then one for each seed.
+Of every three seeds, one imports MinIO's volume halfway, and one its export. Exit codes, outputs and permissions
+must be equal.
 
 MinIO and mc are installed from conda-forge unless they are on PATH. Both stores listen on loopback.
 """
@@ -26,6 +31,7 @@ from tools.stress.clients.dev_cluster import DevCluster
 from tools.stress.clients.installation import SYSTEM_PATH, Missing, install
 from tools.stress.clients.shell import ClientFailed, Shell, blocks
 from tools.stress.migration import source
+from tools.stress.migration.admin import runner as admin
 from tools.stress.migration.comparison import compare_conditions, compare_contents, compare_permissions
 from tools.stress.migration.interruptions import check_interruptions
 from tools.stress.migration.seeded import runner
@@ -56,7 +62,7 @@ def move(work: Path) -> int:
         return different + compare_conditions(minio, dynafs, authority, report)
 
 
-PARTS = {"move": move, "volumes": check_volumes, "interruptions": check_interruptions}
+PARTS = {"move": move, "volumes": check_volumes, "scripts": admin.check_scripts, "interruptions": check_interruptions}
 
 
 def main() -> int:
@@ -64,9 +70,17 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS, help="run only these parts")
     parser.add_argument("--random", action="store_true", help="run drawn histories instead")
+    parser.add_argument("--admin", action="store_true", help="run scripts of `mc admin` instead")
     runner.add_options(parser)
+    admin.add_options(parser)
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # stops the servers, too
+    if options.admin:
+        if options.random or options.against or options.keep:
+            parser.error("--admin takes none of --random, --against and --keep")
+        return min(1, admin.run(options))
+    if options.script or options.show:
+        parser.error("--script and --show need --admin")
     if options.random:
         try:
             return min(1, runner.run(options))

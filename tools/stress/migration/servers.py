@@ -57,11 +57,12 @@ def _add_md5(request: Any, **_: object) -> None:
 
 
 class Server:
-    """A started server of either kind. s3: a client with the root's key."""
+    """A started server of either kind. s3: a client with the root's key. console_url: only of dynafs."""
 
     def __init__(self, command: Sequence[str], work: Path, variables: Mapping[str, str]) -> None:
         port = free_port()
         self.url = f"http://127.0.0.1:{port}"
+        self.console_url = ""
         self.log = work / f"server-{port}.log"
         self.s3 = client(self.url, ROOT_USER, ROOT_PASSWORD)
         self.s3.meta.events.register("before-sign.s3", _add_md5)
@@ -133,9 +134,10 @@ def minio_on(program: str, work: Path, *drives: str, **variables: str) -> Iterat
 def dynafs_on(work: Path, *drives: str, is_awaited: bool = True, **variables: str) -> Iterator[Server]:
     """Run `dynafs minio server` during the block, which begins once S3 serves. Raises ServerEnded."""
     peers = free_port(NODES_MAX, also=range(100, 100 + NODES_MAX))
-    console = f"--console-address=127.0.0.1:{free_port(NODES_MAX + 1)}"
+    console = f"127.0.0.1:{free_port(NODES_MAX + 1)}"
     variables = {"DYNAFS_NODE_LISTEN": f"127.0.0.1:{peers}", **variables}
-    server = Server([*DYNAFS, "minio", "server", *drives, console], work, variables)
+    server = Server([*DYNAFS, "minio", "server", *drives, f"--console-address={console}"], work, variables)
+    server.console_url = f"http://{console}"
     with _running(server, is_awaited=is_awaited):
         yield server
 

@@ -41,10 +41,10 @@ class Response(NamedTuple):
 class Caller:
     """Sends requests over one connection. Without a secret, it does not sign them."""
 
-    def __init__(self, url: str, key_id: str = "", secret: str = "") -> None:
+    def __init__(self, url: str, key_id: str = "", secret: str = "", token: str | None = None) -> None:
         self.url = url
         self._connection = HTTPConnection(url.removeprefix("http://"), timeout=TIMEOUT_S)
-        self._signer = S3SigV4Auth(Credentials(key_id, secret), "s3", "us-east-1") if secret else None
+        self._signer = S3SigV4Auth(Credentials(key_id, secret, token), "s3", "us-east-1") if secret else None
 
     def send(self, method: str, path: str, query: Fields = NONE, headers: Fields = NONE, body: bytes = b"") -> Response:
         """Send a request for `BUCKET` or `BUCKET/KEY`."""

@@ -70,7 +70,7 @@ class Policies:
         rng = self._rng
         steps: list[Step] = [AddCaller(name) for name in USERS]
         own = ["first", "second"]
-        steps += [Admin(f"policy create source {name} document", self._of_key()) for name in own]
+        steps += [Admin(f"policy create source {name} document", self.of_key()) for name in own]
         holders = [f"--user {name}" for name in USERS]
         changes = ["user svcacct disable source JOB1", "user disable source bob", "user remove source bob"]
         if rng.random() < 0.5:
@@ -81,13 +81,14 @@ class Policies:
             names = {rng.choice(own), rng.choice([*own, *own, "readonly", "readwrite", "writeonly"])}
             steps.append(Admin(f"policy attach source {' '.join(sorted(names))} {holder}"))
         for name in ("JOB1", "JOB2")[: rng.randint(1, 2)]:
-            steps.append(AddCaller(name, rng.choice((*USERS, ROOT_USER)), self._of_key() if rng.random() < 0.7 else ""))
+            steps.append(AddCaller(name, rng.choice((*USERS, ROOT_USER)), self.of_key() if rng.random() < 0.7 else ""))
         steps += [Admin(words) for words in changes if rng.random() < 0.12]
         if rng.random() < 0.2:
-            steps.append(Admin("policy create source first document", self._of_key()))
+            steps.append(Admin("policy create source first document", self.of_key()))
         return steps
 
-    def _of_key(self) -> str:
+    def of_key(self) -> str:
+        """Return the text of a policy for a user, a group or a service account."""
         return _document(self._statements([*BUCKETS, "*", "*"], (*FOLDERS, "${aws:username}/")))
 
     def _statements(self, buckets: list[str], folders: tuple[str, ...]) -> list[Statement]:

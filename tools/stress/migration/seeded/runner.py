@@ -26,7 +26,7 @@ PROBLEMS_SHOWN = 8
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `--random`."""
-    add = parser.add_argument_group("with --random").add_argument
+    add = parser.add_argument_group("with --random or --admin").add_argument
     add("--seeds", type=int, default=40, metavar="COUNT", help="run the seeds from 0 on (default: 40)")
     add("--seed", type=int, nargs="+", metavar="N", help="run these seeds instead")
     add("--against", metavar="REV", help="run the code of this commit, or of the checkout in this folder")

@@ -1,0 +1,60 @@
+"""Compares two transcripts. The intended differences are those that reference/minio.md lists."""
+
+from collections.abc import Iterator
+from enum import StrEnum
+
+from tools.stress.migration.admin.player import Seen
+from tools.stress.migration.admin.trial import Transcript
+
+
+class Side(StrEnum):
+    """The store that accepts a command which the other refuses, or that allows more requests."""
+
+    MINIO = "MinIO"
+    DYNAFS = "dynafs"
+
+
+#: By their names in the manual.
+INTENDED = {
+    "Narrower admin actions": Side.MINIO,
+    "A Deny of an admin action": Side.MINIO,
+    "Restricted accounts": Side.MINIO,
+    "Accounts and sessions": Side.MINIO,
+    "Ended sessions": Side.MINIO,
+    "Other settings": Side.MINIO,
+    "Other commands": Side.MINIO,
+    "Own accounts": Side.DYNAFS,
+}
+
+
+def problems_in(transcript: Transcript) -> Iterator[str]:
+    """Yield each difference that is not intended, and each intended one that is missing."""
+    for line, expected, found in transcript:
+        if line.difference:
+            side = INTENDED[line.difference]
+            wider, narrower = (expected, found) if side is Side.MINIO else (found, expected)
+            if not _allows_more(wider[-1], narrower[-1]):
+                yield f"{line.text}\n      {side} alone should allow this{_contrast(expected, found)}"
+        elif [one[:2] for one in expected] != [one[:2] for one in found]:
+            yield line.text + _contrast(expected, found)
+
+
+def _allows_more(wider: Seen, narrower: Seen) -> bool:
+    if wider.allowed is None or narrower.allowed is None:
+        return not wider.code and bool(narrower.code)
+    return wider.allowed > narrower.allowed
+
+
+def _contrast(expected: list[Seen], found: list[Seen]) -> str:
+    first, second = expected[0].allowed, found[0].allowed
+    if first is not None and second is not None:
+        return f"\n      only MinIO allows  {sorted(first - second)}\n      only dynafs allows {sorted(second - first)}"
+    return f"\n      MinIO  {described(expected)}\n      dynafs {described(found)}"
+
+
+def described(results: list[Seen]) -> str:
+    """Return the results of a line's commands, for a person."""
+    return "; then ".join(
+        f"exit {one.code}, {one.fields}" + (f": {' '.join(one.output.split())[:400]}" if one.code else "")
+        for one in results
+    )
