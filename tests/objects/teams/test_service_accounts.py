@@ -71,12 +71,13 @@ async def test_user_reaches_only_her_own_accounts_and_an_operator_all(office):
 
 @pytest.mark.parametrize("chore", sorted(set(CHORES.split())))
 @in_office
-async def test_deny_of_one_chore_stops_only_its_calls(office, chore):
+async def test_deny_of_one_chore_stops_only_its_calls_and_no_listing_or_removal(office, chore):
     n1 = office.n1
     await n1.teams.put_policy("p", minio_document(admin_statement("Deny", f"admin:{chore}")), from_minio=True)
     await n1.teams.change_policies("ann", attach=["p"])
     for name, call in zip(CHORES.split(), own_calls(n1, await office.caller("ann")), strict=True):
-        await (check_refused(n1, Forbidden, [call]) if name == chore else call())
+        is_stopped = name == chore and not name.startswith(("List", "Remove"))
+        await (check_refused(n1, Forbidden, [call]) if is_stopped else call())
 
 
 LOSSES = {

@@ -10,13 +10,17 @@ from dynafs.errors import Forbidden
 
 
 class Chore(StrEnum):
-    """What a user with `self_service` may do, by the name under which a policy from MinIO can deny it."""
+    """What a user with `self_service` may do, by its name in MinIO's policies."""
 
     SET_SECRET = "admin:CreateUser"  # noqa: S105
     LIST_ACCOUNTS = "admin:ListServiceAccounts"
     CREATE_ACCOUNT = "admin:CreateServiceAccount"
     CHANGE_ACCOUNT = "admin:UpdateServiceAccount"
     REMOVE_ACCOUNT = "admin:RemoveServiceAccount"
+
+
+#: As in MinIO, no Deny keeps a user from finding and revoking a leaked account.
+_UNDENIABLE = (Chore.LIST_ACCOUNTS, Chore.REMOVE_ACCOUNT)
 
 
 def check_authority(caller: AccessKey, chore: Chore, user_id: str) -> None:
@@ -36,7 +40,7 @@ def check_authority(caller: AccessKey, chore: Chore, user_id: str) -> None:
         reason = "only an operator manages the credentials of another user"
     elif not caller.self_service:
         reason = f"the key lacks the permission self-service; see `dynafs key allow {caller.id} self-service`"
-    elif policy and policy.admin.is_denied(chore):
+    elif policy and chore not in _UNDENIABLE and policy.admin.is_denied(chore):
         reason = f"a policy of the key denies {chore}"
     else:
         return

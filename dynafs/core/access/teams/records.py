@@ -51,10 +51,9 @@ def name_of(record_id: str) -> str:
     return record_id if kind_of(record_id) == "key" else record_id.partition(":")[2]
 
 
-def _built_in(name: str, of_s3: list[str], of_admin: list[str]) -> AccessKey:
-    statements: list[object] = [{"Effect": "Allow", "Action": of_admin}] if of_admin else []
-    if of_s3:
-        statements.append({"Effect": "Allow", "Action": of_s3, "Resource": ["arn:aws:s3:::*"]})
+def _built_in(name: str, on_buckets: list[str], *others: str) -> AccessKey:
+    statements = [{"Effect": "Allow", "Action": [one]} for one in others]
+    statements.append({"Effect": "Allow", "Action": on_buckets, "Resource": ["arn:aws:s3:::*"]})
     text = json.dumps({"Version": "2012-10-17", "Statement": statements})
     return AccessKey(id=policy_id(name), uid=b"built in", policy=text, from_minio=True)
 
@@ -64,11 +63,11 @@ _DIAGNOSING = "BandwidthMonitor ConsoleLog OBDInfo Profiling Prometheus ServerIn
 BUILT_IN: Mapping[str, AccessKey] = {
     one.id: one
     for one in (
-        _built_in("consoleAdmin", ["s3:*"], ["admin:*"]),
-        _built_in("diagnostics", [], [f"admin:{name}" for name in _DIAGNOSING.split()]),
-        _built_in("readonly", ["s3:GetBucketLocation", "s3:GetObject"], []),
-        _built_in("readwrite", ["s3:*"], []),
-        _built_in("writeonly", ["s3:PutObject"], []),
+        _built_in("consoleAdmin", ["s3:*"], "admin:*", "kms:*"),
+        _built_in("diagnostics", [f"admin:{name}" for name in _DIAGNOSING.split()]),
+        _built_in("readonly", ["s3:GetBucketLocation", "s3:GetObject"]),
+        _built_in("readwrite", ["s3:*"]),
+        _built_in("writeonly", ["s3:PutObject"]),
     )
 }
 

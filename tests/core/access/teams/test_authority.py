@@ -22,6 +22,7 @@ def member(*statements, **fields):
     return effective(user(groups=[staff], self_service=True), staff, policy)
 
 
+UNDENIABLE = {Chore.LIST_ACCOUNTS, Chore.REMOVE_ACCOUNT}
 #: {caller: (its key, its chores for ann, its chores for another user, a part of the reason why it may not do more)}
 CALLERS = {
     "token": (ROOT_KEY, ALL, ALL, ""),
@@ -45,11 +46,11 @@ CALLERS = {
     ),
     "denied by a pattern, in a disabled group": (
         member(admin_statement("Deny", "admin:*serviceaccount*"), is_disabled=True),
-        {Chore.SET_SECRET},
+        {Chore.SET_SECRET, *UNDENIABLE},
         set(),
         "denies admin:",
     ),
-    "in MinIO's disabled group": (member(statement(), is_disabled=True, from_minio=True), set(), set(), "denies"),
+    "in MinIO's disabled group": (member(statement(), is_disabled=True, from_minio=True), UNDENIABLE, set(), "denies"),
 }
 
 
