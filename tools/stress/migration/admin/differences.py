@@ -23,7 +23,10 @@ INTENDED = {
     "Ended sessions": Side.MINIO,
     "Other settings": Side.MINIO,
     "Other commands": Side.MINIO,
+    "Edited accounts": Side.MINIO,
     "Own accounts": Side.DYNAFS,
+    "Accepted input": Side.DYNAFS,
+    "Newer calls": Side.DYNAFS,
 }
 
 

@@ -17,7 +17,7 @@ _POLICIES = (*_OWN_POLICIES, *_OWN_POLICIES, "readonly", "readwrite", "writeonly
 _ACCOUNTS = ("job1", "job2", "job3")
 _PROBE = f"probe {' '.join((*_USERS, *_ACCOUNTS))}"
 
-_ADD_ACCOUNT = "--access-key {account} --secret-key {account}-secret {terms} --json"
+_ADD_ACCOUNT = "--access-key {account} --secret-key {account}-secret {limit} {labels} --json"
 #: By their weights.
 _CHANGES = {
     "mc admin user add root {user} {user}-secret --json": 3,
@@ -37,9 +37,10 @@ _CHANGES = {
     "py root policy_set('{policy}', {kind}='{holder}')": 1,
     "mc admin user svcacct add root {parent} " + _ADD_ACCOUNT: 2,
     "mc admin accesskey create root {parent} " + _ADD_ACCOUNT: 1,
-    "mc admin accesskey create {user} " + _ADD_ACCOUNT: 1,
-    "mc admin user svcacct edit root {account} {terms} --json": 2,
-    "mc admin accesskey {switch} root {account} --json": 2,
+    # These avoid two intended differences: a user without a policy, and an edit that names none.
+    "py root policy_set('{policy}', user='{user}')\nmc admin accesskey create {user} " + _ADD_ACCOUNT: 1,
+    "mc admin user svcacct edit root {account} --policy {file} {labels} --json": 2,
+    "py root update_service_account(access_key='{account}', status='{status}', policy_file='{file}')": 2,
     "mc admin user svcacct remove root {account} --json": 1,
     "py {user} delete_service_account('{account}')": 0.5,
 }
@@ -83,7 +84,9 @@ def _beginning(rng: Random) -> list[str]:
     lines += [f"mc admin group add root {one} {{users}}" for one in _GROUPS]
     lines += [f"py root policy_set('{{policy}}', group='{one}')" for one in _GROUPS]
     lines += [f"py root policy_set('{{policy}}', user='{one}')" for one in _USERS]
-    lines += [f"mc admin accesskey create root {{parent}} {_ADD_ACCOUNT.replace('{account}', one)}" for one in _ACCOUNTS[:2]]
+    lines += [
+        f"mc admin accesskey create root {{parent}} {_ADD_ACCOUNT.replace('{account}', one)}" for one in _ACCOUNTS[:2]
+    ]
     return [_filled(one, rng) for one in lines]
 
 
@@ -93,12 +96,12 @@ def _changes(rng: Random, *, has_reads: bool) -> list[str]:
         lines.append(change)
         if has_reads and rng.random() < 0.5:
             lines.append(rng.choice(_READS))
-    return [_filled(one, rng) for one in lines]
+    return [line for one in lines for line in _filled(one, rng).splitlines()]
 
 
 def _filled(template: str, rng: Random) -> str:
     kind, file = rng.choice(("user", "group")), f"{rng.randrange(4)}.json"
-    terms = (f"--policy {file}", f"--policy {file}", "--name job", "--description 'At night'", "--expiry $SOON")
+    labels = ("--name job", "--description 'At night'", "--expiry $SOON")
     return template.format(
         user=rng.choice(_USERS),
         users=" ".join(rng.sample(_USERS, rng.randint(1, 2))),
@@ -112,5 +115,7 @@ def _filled(template: str, rng: Random) -> str:
         holder=rng.choice(_USERS if kind == "user" else _GROUPS),
         switch=rng.choice(("enable", "disable")),
         file=file,
-        terms=" ".join(sorted(set(rng.sample(terms, rng.randint(0, 2))))),
+        status=rng.choice(("on", "off")),
+        limit=rng.choice(("", f"--policy {file}")),
+        labels=" ".join(rng.sample(labels, rng.randint(0, 2))),
     )

@@ -10,17 +10,20 @@ _MATCHED = (
     "The specified group does not exist",
     "The specified service account is not found",
     "The canned policy does not exist",
-    "The specified policy change is already in effect",
+    "policy change is already in effect",
 )
 _TIMES = ("updatedAt", "CreateDate", "UpdateDate", "timestamp", "Timestamp", "created", "lastUpdate", "lastModified")
-#: Of the answers that describe the machine, the start of each command or call, and the paths that scripts read.
+#: Where answers describe the server: {words of a command or call: the paths that scripts read}
 _READ = {
     "admin info": ("status", "info.mode", "info.servers.0.state", "info.servers.0.drives.0.state"),
-    "service restart": ("status",),
+    "service restart": (),
+    "ready": (),
     "info(": ("mode", "servers.0.state", "servers.0.drives.0.state"),
     "account_info(": ("AccountName", "Policy", *(f"Buckets.{n}.{f}" for n in range(3) for f in ("name", "access"))),
     "get_data_usage_info(": (),
     "service_restart(": (),
+    "bucket_quota_get(": ("quota",),
+    "config set": ("status",),
 }
 
 
@@ -68,9 +71,11 @@ def _plain(value: Any, field: str = "") -> Any:
     if isinstance(value, dict):
         if "Statement" in value:
             return _policy(value)
+        if field == "svcaccs":  # this release of MinIO leaves the other fields empty
+            return {name: value[name] for name in ("accessKey", "expiration")}
         return {name: _plain(one, name) for name, one in sorted(value.items()) if name not in _TIMES}
     if isinstance(value, list):
-        return sorted(map(_plain, value), key=repr)
+        return sorted((_plain(one, field) for one in value), key=repr)
     if isinstance(value, str) and value.startswith("{"):
         return _plain(json.loads(value))
     if isinstance(value, str) and field in ("policy", "policyName"):
