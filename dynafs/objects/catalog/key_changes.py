@@ -10,8 +10,8 @@ policy, and then this is done for each key below that record.
 Two rules span several records: that one, and that an attached policy is not removed. Both hold because each side
 writes first and looks at the other afterwards. Whoever changes the upper record marks it, and then lists the
 references to it. Whoever adds a reference stores it, and then looks for a mark. At least one of them sees the other.
-A reference that fails this second look is taken back, since a retry that found it stored would look no further.
-If the call dies between its write and that look, a partitioned node may miss the Deny as it would miss a revocation.
+A reference that this second look refuses is taken back, since a retry that found it stored would look no further.
+If such a race meets a call that ends before its look, a partitioned node may miss the Deny, like a revocation.
 """
 
 from collections.abc import Callable
@@ -176,18 +176,22 @@ class KeyChanges:
     async def _confirm_references(self, found: AccessKey | None, changed: AccessKey, *, is_announced: bool) -> None:
         """Look for what has happened to the targets of new references while those were being stored."""
         added = {} if changed.parent else _added(found, changed)
-        try:
-            for record_id, uid in added.items():
-                target = await self.change(record_id, _kept)
-                if target is None or target.uid != uid:
-                    raise missing(record_id)
-            if added and found and not is_announced and await self._gets_first_deny(found, changed):
+        for record_id, uid in added.items():
+            target = await self.change(record_id, _kept)
+            if target is None or target.uid != uid:
+                await self._take_back(changed.id, {record_id: uid})
+                raise missing(record_id)
+        if added and found and not is_announced and await self._gets_first_deny(found, changed):
+            try:
                 await self._announce_deny(changed)
-        except DynafsError:
-            # A new key has no older copy, and must not be left without the Deny of its groups.
-            with suppress(DynafsError):
-                await self.change(changed.id, lambda record: found and record and without_references(record, added))
-            raise
+            except DynafsError:
+                # Only here does this lift no Deny that the record had before.
+                await self._take_back(changed.id, added)
+                raise
+
+    async def _take_back(self, record_id: str, references: dict[str, bytes]) -> None:
+        with suppress(DynafsError):
+            await self.change(record_id, lambda record: record and without_references(record, references))
 
 
 def _added(found: AccessKey | None, changed: AccessKey) -> dict[str, bytes]:

@@ -5,12 +5,10 @@ import asyncio
 import pytest
 
 from dynafs.core.access.teams.records import group_id
-from dynafs.errors import NotSafe, ReadQuorumLost
-from tests.support.overtaking import precede
+from dynafs.errors import NotSafe, Overloaded, ReadQuorumLost
+from tests.support.overtaking import overtake, precede
 from tests.support.team_nodes import NO_READS, READS, in_office, reads
 from tests.support.team_records import admin_statement, minio_document
-
-pytestmark = pytest.mark.everyday
 
 EMPTY = group_id("empty")
 STEPS = {
@@ -119,3 +117,21 @@ async def test_further_denies_need_only_a_quorum_until_the_last_one_is_gone(offi
     await office.n1.teams.remove_members("empty", ["plain"])
     with pytest.raises(NotSafe, match="first Deny"):
         await STEPS["joins"](office.n1)
+
+
+@in_office
+async def test_key_that_swaps_one_deny_for_another_keeps_one_if_the_second_look_fails(office):
+    n1 = office.n1
+    await n1.teams.change_policies("plain", attach=["no-reads"])
+    await n1.teams.put_policy("p", NO_READS)
+
+    async def fail():
+        raise Overloaded("a read has failed")
+
+    async def fail_next_read():
+        precede(n1.key_records, "latest", fail)
+
+    overtake(n1.key_records, "write", fail_next_read)
+    with pytest.raises(Overloaded):
+        await n1.teams.change_policies("plain", attach=["p"], detaches_others=True)
+    assert not await reads(n1, "plain")
