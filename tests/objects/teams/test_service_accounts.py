@@ -202,3 +202,40 @@ async def test_first_account_works_at_once_on_a_node_that_has_cached_its_parent(
     await office.n1.access_keys.create(AccessKey(id="plain", grants={"demo": ("read",)}), SECRET)
     await office.n1.accounts.create(ROOT_KEY, "plain", AccountTerms(), "later")
     assert await reads(office.n2, "later")
+
+
+@in_office
+async def test_hand_over_leaves_an_account_of_another_user_that_takes_an_id(office):
+    async def take_id():
+        await office.n2.access_keys.revoke("ann-robot")
+        await office.n2.accounts.create(ROOT_KEY, "bob", AccountTerms(), "ann-robot")
+
+    overtake(office.n1.key_records, "accounts_of", take_id)
+    await office.n1.accounts.hand_over("ann", "plain")
+    assert (await office.caller("ann-robot")).id == "bob"
+
+
+@in_office
+async def test_late_removal_from_the_list_spares_a_later_account_with_that_id(office):
+    n1 = office.n1
+    overtake(n1.key_records, "remove", lambda: office.n2.accounts.create(ROOT_KEY, "ann", AccountTerms(), "ann-robot"))
+    await n1.accounts.remove(ROOT_KEY, "ann-robot")
+    assert [one.id for one in await n1.accounts.of(ROOT_KEY, "ann")] == ["ann-robot"]
+
+
+@in_office
+async def test_refused_account_that_was_listed_last_leaves_the_winner_listed(office):
+    n1 = office.n1
+    precede(n1.access_keys, "change", lambda: office.n2.accounts.create(ROOT_KEY, "ann", AccountTerms(), "wanted"))
+    with pytest.raises(KeyExists):
+        await n1.accounts.create(ROOT_KEY, "ann", AccountTerms(), "wanted")
+    assert [one.id for one in await n1.accounts.of(ROOT_KEY, "ann")] == ["ann-robot", "wanted"]
+
+
+@in_office
+async def test_same_secret_again_ends_no_session_and_the_token_has_none_to_change(office):
+    n1 = office.n1
+    before = await n1.access_keys.show("ann")
+    assert await n1.accounts.set_own_secret(await office.caller("ann"), SECRET) == before
+    await check_refused(n1, RequestInvalid, [lambda: n1.accounts.set_own_secret(ROOT_KEY, SECRET)])
+    assert await n1.accounts.of(ROOT_KEY, "token") == []

@@ -17,8 +17,6 @@ from tests.support.overtaking import overtake, precede
 from tests.support.policy_documents import key_document, statement
 from tests.support.team_nodes import READS, SECRET, STAFF, in_office, reads
 
-pytestmark = pytest.mark.everyday
-
 #: {name: (the removal, the keys that lose their right by it)}
 ANNS, ALL = {"ann", "ann-robot"}, {"ann", "ann-robot", "bob", "bob-robot"}
 REMOVALS = {
