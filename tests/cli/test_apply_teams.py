@@ -214,3 +214,14 @@ async def test_a_first_deny_through_a_group_is_refused_before_any_change(cluster
             await client.apply_spec(team("deny", bob=KeySpec(secret=SECRET)))
         assert "problems" in caught.value.evidence
         assert await client.export_spec() == before
+
+
+async def test_concurrent_steps_turn_teams_on_and_share_a_parent(cluster):
+    names = [f"name{number:02}" for number in range(20)]
+    keys = {name: KeySpec(secret=SECRET, parent="alice") for name in names} | {"alice": KeySpec(secret=SECRET)}
+    spec = Spec({}, keys, policies=dict.fromkeys(names, PolicySpec(policy=DENY)), format=6)
+    async with DynafsClient(cluster.url()) as client:
+        await client.apply_spec(spec)
+        assert (await client.apply_spec(spec)).changes == []
+        await client.apply_spec(Spec({}, {"alice": KeySpec()}, format=6), prune=True)
+        assert await client.export_spec() == Spec({}, {"alice": KeySpec()})
