@@ -49,6 +49,18 @@ upgradeCheck:
   # For example to keep out a sidecar that would never let the Job end.
   podAnnotations: {}
 
+# After `helm install` and `helm upgrade`, a Job applies these. Each entry takes the settings in
+# dynafs/docs/operating/apply.md, for example {photos: {versioning: enabled}, logs: {}}. An entry that is null is left out.
+buckets: {}
+policies: {}
+groups: {}
+# A new key needs existingSecret, the name of a Secret. Its key `secret`, or the one in secretKey, has the key's secret.
+keys: {}
+apply:
+  # Also remove what these values omit, including keys that were made by commands and by users.
+  prune: false
+  podAnnotations: {}
+
 service:
   type: ClusterIP
   # For NodePort and LoadBalancer. Local keeps the addresses of clients; Cluster replaces them with those of nodes.

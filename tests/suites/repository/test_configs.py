@@ -6,12 +6,14 @@ import re
 import shutil
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import pytest
 from cryptography import x509
 
 from dynafs import __version__
+from dynafs.api.spec import BucketSpec, GroupSpec, KeySpec, PolicySpec
 from dynafs.config import load_settings
 from dynafs.config.master_key import parse_master_key
 
@@ -168,6 +170,36 @@ def test_upgrade_hook_checks_the_settings_without_the_secrets(chosen, problem, t
     done = subprocess.run(check, env=environment, capture_output=True, text=True, check=False)
     assert done.returncode == (2 if problem else 0), done.stderr
     assert problem in done.stderr
+
+
+def test_schema_of_the_chart_has_the_settings_of_a_spec():
+    schema = json.loads((CONFIGS / "helm/dynafs/values.schema.json").read_text())["properties"]
+    sections = ("buckets", "keys", "groups", "policies")
+    buckets, keys, groups, policies = (schema[one]["additionalProperties"] for one in sections)
+    assert set(buckets["propertyNames"]["enum"]) == set(BucketSpec.__struct_fields__)
+    assert set(keys["properties"]) ^ set(KeySpec.__struct_fields__) == {"secret", "existingSecret", "secretKey"}
+    assert set(groups["properties"]) == set(GroupSpec.__struct_fields__)
+    assert set(policies["properties"]) == set(PolicySpec.__struct_fields__)
+
+
+@pytest.mark.skipif(not shutil.which("helm"), reason="needs helm")
+def test_chart_writes_its_values_as_a_spec_without_secrets():
+    def rendered(values):
+        required = "image.repository=dynafs,existingSecret=secrets,plainHttp=true"
+        command = ["helm", "template", CONFIGS / "helm/dynafs", "--set", required, "-f", "-"]
+        done = subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=False)
+        return done.stdout + done.stderr
+
+    values = {
+        "buckets": {"a.b": {"quota": {"size_bytes_max": 5 << 40}, "public": [], "tags": {"a b": '"ö" <\n\\ {{x}}'}}},
+        "groups": {"all staff": {"members": ["a@b.c"], "disabled": False}, "empty": {}},
+    }
+    text = rendered(values | {"keys": {"a@b.c": {"existingSecret": "team"}, "gone": None}})
+    keys = {"a@b.c": {"secret_file": "/etc/dynafs/key-secrets/a@b.c"}}
+    spec = tomllib.loads(text.split("store.toml: |")[1].split("---")[0], parse_float=str)
+    assert spec == values | {"spec": {"format": 6}, "keys": keys}
+    assert "'secret' not allowed" in rendered({"keys": {"alice": {"secret": "in the values"}}})
+    assert "dynafs-apply" not in rendered({})
 
 
 def test_compose_files_have_no_obsolete_version():

@@ -4,6 +4,8 @@ import re
 import textwrap
 from pathlib import Path
 
+_FENCED = re.compile(r"```(\w*)\n(.*?)```", re.DOTALL)
+
 
 class Guide:
     """A page of dynafs/docs/operating in a source tree."""
@@ -12,8 +14,9 @@ class Guide:
         self._name = name
         text = (source / "dynafs/docs/operating" / name).read_text()
         self._blocks = [textwrap.dedent(one).strip() for one in re.findall(r"(?<=\n\n)(?: {4}.*\n)+", text)]
+        self._fenced: dict[str, str] = dict(reversed(_FENCED.findall(text)))
         lines = [line for one in self._blocks for line in re.sub(r"\\\n *", "", one).splitlines()]
-        self._spans = [" ".join(span.split()) for span in re.findall(r"`([^`]+)`", text)]
+        self._spans = [" ".join(span.split()) for span in re.findall(r"`([^`]+)`", _FENCED.sub("", text))]
         self._commands = lines + self._spans
 
     def has(self, words: str) -> bool:
@@ -23,6 +26,10 @@ class Guide:
     def block(self, words: str) -> str:
         """Return the first code block that has these words. Raises LookupError."""
         return self._first(self._blocks, words)
+
+    def fenced(self, language: str) -> str:
+        """Return the first fenced block in a language. Raises LookupError."""
+        return self._fenced[language]
 
     def inline(self, words: str) -> str:
         """Return the first command in a sentence or table that has these words. Raises LookupError."""

@@ -20,7 +20,7 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
-{{/* What the pods of nodes and of the upgrade check have in common. */}}
+{{/* What the pods of nodes and of hooks have in common. */}}
 {{- define "dynafs.pod" -}}
 automountServiceAccountToken: false
 # Their DYNAFS_* variables would look like settings.
@@ -59,6 +59,29 @@ securityContext:
 - name: DYNAFS_CA
   value: /etc/dynafs/tls/{{ .Values.tls.caKey }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The files that those variables name, without the cluster secret and the private key. */}}
+{{- define "dynafs.clientVolumes" -}}
+- name: secrets
+  secret:
+    secretName: {{ quote .Values.existingSecret }}
+    defaultMode: 288
+    items: [{key: http-token, path: http-token}]
+{{- with .Values.tls.existingSecret }}
+- name: tls
+  secret:
+    secretName: {{ quote . }}
+    defaultMode: 288
+    items: [{key: {{ quote $.Values.tls.caKey }}, path: {{ quote $.Values.tls.caKey }}}]
+{{- end }}
+{{- end }}
+
+{{- define "dynafs.clientMounts" -}}
+- {name: secrets, mountPath: /etc/dynafs/secrets, readOnly: true}
+{{- if .Values.tls.existingSecret }}
+- {name: tls, mountPath: /etc/dynafs/tls, readOnly: true}
 {{- end }}
 {{- end }}
 

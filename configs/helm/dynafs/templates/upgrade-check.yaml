@@ -61,24 +61,9 @@ spec:
             limits: {memory: 256Mi}
           volumeMounts:
             - {name: data, mountPath: /data}
-            - {name: secrets, mountPath: /etc/dynafs/secrets, readOnly: true}
-            {{- if .Values.tls.existingSecret }}
-            - {name: tls, mountPath: /etc/dynafs/tls, readOnly: true}
-            {{- end }}
-      # Without the cluster secret and the private key.
+            {{- include "dynafs.clientMounts" . | nindent 12 }}
       volumes:
         - name: data
           emptyDir: {}
-        - name: secrets
-          secret:
-            secretName: {{ quote .Values.existingSecret }}
-            defaultMode: 288
-            items: [{key: http-token, path: http-token}]
-        {{- with .Values.tls.existingSecret }}
-        - name: tls
-          secret:
-            secretName: {{ quote . }}
-            defaultMode: 288
-            items: [{key: {{ quote $.Values.tls.caKey }}, path: {{ quote $.Values.tls.caKey }}}]
-        {{- end }}
+        {{- include "dynafs.clientVolumes" . | nindent 8 }}
 {{- end }}

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from tools.stress.deploy import builds
-from tools.stress.deploy.kubernetes import maintenance, upgrades, values
+from tools.stress.deploy.kubernetes import maintenance, provisioning, upgrades, values
 from tools.stress.deploy.kubernetes.cluster import new_cluster
 from tools.stress.deploy.kubernetes.release import new_release
 from tools.stress.deploy.sources import Sources
@@ -18,6 +18,7 @@ CHECKS = {
     "dead-machine": maintenance.dead_machine,
     "upgrade": upgrades.upgrade,
     "hook": upgrades.hook,
+    "apply": provisioning.apply,
     "single": upgrades.single,
     "encryption": upgrades.encryption,
 }

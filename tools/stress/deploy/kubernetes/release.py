@@ -74,9 +74,12 @@ class Release:
         """Return whether kube-proxy on the client's host sends requests to the pod with this address."""
         return f"--to-destination {address}:" in self.run("iptables-save -t nat")
 
-    def install(self, values: str = "") -> str:
-        """Run the guide's first commands with an image that is already built, and return their output."""
-        script = self.guide.block("helm install")
+    def install(self, values: str = "", options: str = "--wait") -> str:
+        """Run the guide's first commands with an image that is already built, and return their output.
+
+        options: those of `helm install` in place of the guide's `--wait`.
+        """
+        script = self.guide.block("helm install").replace("--wait", options)
         script = script.replace(self.guide.command("git describe"), f"tag={builds.image(self.source).name}")
         script = script.replace(self.guide.command("docker build"), f"REGISTRY={builds.REGISTRY}")
         if values:
