@@ -54,11 +54,15 @@ async def _look_up(client: DynafsClient, text: str) -> str:
     missing: NotFound | ServerRefused = NotFound("key", text)
     if ID_PATTERN.fullmatch(text):
         try:
-            return (await client.key(text)).id
+            found = await client.key(text)
         except ServerRefused as error:
             if error.remote_code != NotFound.code:
                 raise
             missing = error
+        else:
+            if found.parent:
+                _check_hides_no_name(found, await client.keys())
+            return found.id
     keys = await client.keys()
     ids = [key.id for key in keys if key.name == text]
     if not ids:
@@ -69,6 +73,14 @@ async def _look_up(client: DynafsClient, text: str) -> str:
         raise RequestInvalid("key", f"{len(ids)} keys are named {text!r}; use one of their ids: {shown}", ids=ids)
     err.warn(f"{text!r} is the key {ids[0]}", word="note")
     return ids[0]
+
+
+def _check_hides_no_name(account: Key, keys: Sequence[Key]) -> None:
+    """Users choose the ids of their service accounts, and could so divert a command that is meant for another key."""
+    for key in keys:
+        if key.name == account.id and not key.parent:
+            meanings = f"the id of a service account of {account.parent}, and the name of {key.id}"
+            raise RequestInvalid("key", f"{account.id!r} is {meanings}; use that key's id, or `dynafs account`")
 
 
 def _advice(text: str, keys: Sequence[Key]) -> str:

@@ -275,3 +275,13 @@ async def test_warnings_see_what_a_key_gets_through_a_group(run, operator, team)
     await run("named-policy set typo -", data=key_document(statement(resource="dmeo/*")).encode())
     await run("group attach staff typo")
     assert "there is no bucket dmeo" in await run("key create Carol --group staff")
+
+
+async def test_a_user_cannot_hide_a_named_key_behind_a_service_account(run, store, operator, team):
+    await run("account create decoy --id Alice", ALICE)
+    for line in ("key revoke Alice --yes", "key disable Alice"):
+        assert "service account of alice, and the name of alice" in await run(line, code=2)
+    assert "decoy" in await run("account show Alice")
+    assert "POST /v1/accounts" in await run("audit --key Alice")
+    await run("key revoke bob-ci --yes")
+    assert [key.id for key in await operator.keys()] == ["Alice", "alice", "alice-ci", "bob"]
