@@ -285,3 +285,18 @@ async def test_a_user_cannot_hide_a_named_key_behind_a_service_account(run, stor
     assert "POST /v1/accounts" in await run("audit --key Alice")
     await run("key revoke bob-ci --yes")
     assert [key.id for key in await operator.keys()] == ["Alice", "alice", "alice-ci", "bob"]
+
+
+async def test_taking_operate_names_the_policy_that_still_gives_it(run, team):
+    await run("key allow alice operate")
+    assert "still has" not in await run("key deny alice operate")
+    await run("group attach staff consoleAdmin")
+    assert "the policy consoleAdmin of the group staff" in await run("key deny alice operate")
+
+
+async def test_a_key_that_cannot_be_disabled_yet_names_the_way_that_needs_only_a_quorum(cluster):
+    await dynafs("key", "create", "Bob", "--id", "bob", url=cluster.url())
+    await cluster.stop("n3")
+    code, _, err = await dynafs("key", "disable", "bob", url=cluster.url())
+    assert (code, "`dynafs key expire bob now`" in err) == (2, True)
+    assert (await dynafs("key", "expire", "bob", "now", url=cluster.url()))[0] == 0

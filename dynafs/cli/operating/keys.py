@@ -28,7 +28,7 @@ from dynafs.client.versions import now_ms
 from dynafs.core.access import ANONYMOUS_ID, AccessKey, Right
 from dynafs.core.access.key import DISABLED_UNIX_MS, covers, normal_scope
 from dynafs.core.access.rights import BUCKET_RIGHTS, BucketRight, given_by
-from dynafs.errors import DynafsError
+from dynafs.errors import DynafsError, NotSafe, ServerRefused
 
 key_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
 
@@ -229,12 +229,13 @@ def _set_self_service(connection: Connection, key: str, *, is_allowed: bool) -> 
 async def _allowed_by_policies(client: DynafsClient, key_id: str, grant: KeyGrant) -> set[str]:
     """Return the actions of a grant that a policy allows too, each with its statement."""
     found: set[str] = set()
-    if grant.bucket:
-        bucket, _, folder = normal_scope(grant.bucket).partition("/")
-        with suppress(DynafsError):  # older nodes have no check, and prefix* names no bucket
-            for right in grant.rights:
-                decisions = (await client.check_key(key_id, right, bucket, folder)).decisions
-                found |= {f"{one.action}: {one.reason}" for one in decisions if one.is_allowed and one.statement}
+    bucket, _, folder = (grant.bucket and normal_scope(grant.bucket)).partition("/")
+    with suppress(DynafsError):  # older nodes have no check, and prefix* names no bucket
+        for right in grant.rights:
+            for one in (await client.check_key(key_id, right, bucket, folder)).decisions:
+                # No single statement gives `operate`, but only policies can have left it.
+                if one.is_allowed and (one.statement or right == "operate"):
+                    found.add(f"{one.action}: {one.reason}")
     return found
 
 
@@ -286,7 +287,16 @@ def expire(
 def disable(connection: Connection, key_id: KeyArgument) -> None:
     """Reject a key, its service accounts and its temporary credentials until it is enabled."""
     key_id = key_id_of(connection, key_id)
-    _report_key(connection, lambda client: client.set_key_disabled(key_id, is_disabled=True))
+
+    async def change(client: DynafsClient) -> Key:
+        try:
+            return await client.set_key_disabled(key_id, is_disabled=True)
+        except ServerRefused as error:
+            if error.remote_code == NotSafe.code:
+                error.add_note(f"`dynafs key expire {key_id} now` stops it too, and needs only a quorum")
+            raise
+
+    _report_key(connection, change)
     connection.talk(lambda client: name_accounts(client, key_id, "stop with it"))
     connection.talk(lambda client: warn_of_imported_accounts(client, key_id, "disable {}"))
 
