@@ -38,7 +38,7 @@ class Key(Result, frozen=True):
     policy: its policy as JSON text, or empty if it has none.
     username: its name in policies, or empty if that is its id.
     trust: present if it is a role.
-    warnings: present if a role admits other users than it seems to, or a service account has lost its parent.
+    warnings: present if a role admits other users than it seems to, or a service account's parent stops it.
     notes: likely mistakes, such as a grant for a missing bucket. They are reported when the key is created, shown alone
         or given a permission.
     owned_buckets: the buckets that a key with this id has created, and in which it is admin. They are reported when the

@@ -109,7 +109,7 @@ class SessionRefused(Unauthorized):
             "missing": "a temporary key needs its session token",
             "invalid": "the session token is malformed, or was not issued for this key",
             "expired": "the session has expired; get new credentials",
-            "revoked": "the session was ended, or its parent key was revoked",
+            "revoked": "the session was ended, or its parent key was revoked or is disabled",
         }[reason]
         super().__init__(message, is_wrong=reason != "expired", reason=reason)
         self.reason = reason

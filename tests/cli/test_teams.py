@@ -300,3 +300,12 @@ async def test_a_key_that_cannot_be_disabled_yet_names_the_way_that_needs_only_a
     code, _, err = await dynafs("key", "disable", "bob", url=cluster.url())
     assert (code, "`dynafs key expire bob now`" in err) == (2, True)
     assert (await dynafs("key", "expire", "bob", "now", url=cluster.url()))[0] == 0
+
+
+@pytest.mark.parametrize(("line", "reason"), [("disable alice", "is disabled"), ("expire alice now", "has expired")])
+async def test_an_account_tells_that_its_parent_stops_it(run, team, line, reason):
+    assert "rejected" not in await run("key show alice-ci")
+    await run(f"key {line}")
+    assert f"it is rejected, because its parent alice {reason}" in await run("key show alice-ci")
+    assert f"its parent alice {reason}" in await run("key check alice-ci read demo", code=1)
+    assert "disabled, expired" in await run("ls demo", f"alice-ci.{SECRET}", code=1)

@@ -152,11 +152,11 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """Return whether the key ended at or before this time."""
         return 0 < self.expires_unix_ms <= now_ms
 
-    def rejection(self, now_ms: int) -> str:
+    def rejection(self, now_ms: int, subject: str = "the key") -> str:
         """Return why the key signs nothing at this time, empty if it is in force."""
         if 0 < self.expires_unix_ms <= now_ms:
-            return "the key has expired"
-        return "the key is disabled" if self.is_disabled else ""
+            return f"{subject} has expired"
+        return f"{subject} is disabled" if self.is_disabled else ""
 
     def allows(self, right: Right, bucket: str = "", path: str | None = None) -> bool:
         """Return whether the key grants what a route needs. See `granting` for `bucket` and `path`."""

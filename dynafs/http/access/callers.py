@@ -223,7 +223,7 @@ class Callers:
                 if known is not None and _is_same(secret, known.secret):
                     return Caller(known.key, known.secret)
         ids = [] if credential is None else [one.key_id for one in readings_of(".".join(credential))]
-        message = "the key is unknown, expired or revoked, or its secret is wrong"
+        message = "the key is unknown, disabled, expired or revoked, or its secret is wrong"
         raise await self.explained(Unauthorized(message, is_wrong=True), ids, "the secret is wrong")
 
     async def explained(

@@ -33,6 +33,10 @@ class AccountKey(DerivedKey, frozen=True, kw_only=True):
         """The id with which the account signs."""
         return self.account.id
 
+    def rejection(self, now_ms: int, subject: str = "the key") -> str:
+        """Name the parent if that is the cause."""
+        return self.account.rejection(now_ms, subject) or super().rejection(now_ms, f"its parent {self.id}")
+
 
 def effective_key(key: AccessKey, roster: Roster) -> AccessKey | None:
     """Return the key by which a stored key's requests are judged, None for a service account that has lost its parent.

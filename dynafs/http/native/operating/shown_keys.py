@@ -15,7 +15,7 @@ def shown_key(services: Services, key: AccessKey, roster: Roster) -> Key:
 
     roster: has at least what the key refers to.
     """
-    is_orphan = bool(key.parent) and roster.parent_of(key) is None
+    reason = _parents_rejection(key, roster, services.clock.wall_ms()) if key.parent else ""
     return Key(
         key.id,
         key.name,
@@ -27,7 +27,7 @@ def shown_key(services: Services, key: AccessKey, roster: Roster) -> Key:
         policy=key.policy,
         username=key.username,
         trust=key.trust or UNSET,
-        warnings=(f"it is rejected, because its parent {key.parent} was revoked",) if is_orphan else UNSET,
+        warnings=(f"it is rejected, because {reason}",) if reason else UNSET,
         is_disabled=key.is_disabled,
         self_service=key.self_service,
         groups=tuple(roster.groups_of(key)),
@@ -35,6 +35,12 @@ def shown_key(services: Services, key: AccessKey, roster: Roster) -> Key:
         parent=key.parent,
         description=key.description,
     )
+
+
+def _parents_rejection(account: AccessKey, roster: Roster, now_ms: int) -> str:
+    parent = roster.parent_of(account)
+    subject = f"its parent {account.parent}"
+    return parent.rejection(now_ms, subject) if parent else f"{subject} was revoked"
 
 
 async def changed_key(services: Services, key: AccessKey) -> Key:
