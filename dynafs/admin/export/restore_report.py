@@ -9,6 +9,7 @@ from pathlib import Path
 
 from dynafs.admin.export.merged import MergedSources
 from dynafs.admin.export.source import Source
+from dynafs.core.access.teams.records import kind_of, name_of
 from dynafs.core.files import FileName, Version
 from dynafs.core.files.manifest import split_ids
 from dynafs.core.files.name import KEYS_BUCKET, SYSTEM_BUCKETS, TARGETS_BUCKET
@@ -69,7 +70,8 @@ def _is_whole(source: Source, version: Version) -> bool:
 def _shown(key: bytes) -> str:
     name = FileName.from_key(key)
     if name.bucket == KEYS_BUCKET:
-        return f"access key {name.path}"
+        kind = kind_of(name.path)
+        return f"{'access key' if kind == 'key' else kind} {name_of(name.path)}"
     if name.bucket == TARGETS_BUCKET:
         return "the targets of events"
     if name.bucket in SYSTEM_BUCKETS:

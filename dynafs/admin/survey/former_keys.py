@@ -58,6 +58,6 @@ async def former_key_problems(keys: AccessKeys, former: Iterable[FormerKey], now
     for one in dict.fromkeys(former):
         with suppress(NotFound):
             key = await keys.show(one.id)
-            if FormerKey.of(key).seal == one.seal and not key.is_expired(now_ms):
+            if FormerKey.of(key).seal == one.seal and not key.rejection(now_ms):
                 problems.append(one.problem)
     return problems

@@ -239,3 +239,15 @@ async def test_going_back_names_only_the_versions_that_are_lost(bucket, tmp_path
     await bucket.cluster.stop()
     found = list(changes_undone(data, data, tmp_path / "then"))
     assert found == [("reverted", "demo/f"), ("lost", f"demo/f (version {lost})")]
+
+
+async def test_going_back_names_groups_and_policies_as_such(bucket, tmp_path):
+    data = bucket.cluster.path / "n1"
+    await bucket.cluster.stop()
+    shutil.copytree(data / "index", tmp_path / "then/index")
+    await bucket.cluster.start()
+    teams = bucket.cluster.nodes["n1"].services.teams
+    await teams.make_group("staff")
+    await teams.put_policy("empty", '{"Statement": []}', from_minio=True)
+    await bucket.cluster.stop()
+    assert [name for _, name in changes_undone(data, data, tmp_path / "then")] == ["group staff", "policy empty"]
