@@ -201,6 +201,11 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         held = set(self.grants.get(scope, ())).difference(rights)
         return self._changed(scope, held)
 
+    def with_status(self, *, is_disabled: bool) -> Self:
+        """Return the key disabled or enabled. That replaces an expiry which has stood for being disabled."""
+        expires_unix_ms = 0 if self.expires_unix_ms == DISABLED_UNIX_MS else self.expires_unix_ms
+        return msgspec.structs.replace(self, is_disabled=is_disabled, expires_unix_ms=expires_unix_ms)
+
     def with_username(self, username: str) -> Self:
         """Return the key with this name in policies; empty for its id. Raises RequestInvalid."""
         if username and self.is_anonymous:

@@ -286,8 +286,7 @@ class Authorizer:
             rules = (await self._policies.find(bucket)).rules
         else:
             rules = self._policies.last_known(bucket)
-        session_policy = key.limit if isinstance(key, DerivedKey) else None
-        return tuple(filter(None, (key.parsed_policy, rules.policy, session_policy)))
+        return tuple(filter(None, (key.parsed_policy, rules.policy, limit_of(key))))
 
     async def mark(self, bucket: str) -> Mark:
         """Return by which rules a bucket's policy is read."""

@@ -10,7 +10,7 @@ from aiohttp import web
 
 from dynafs.api.keys import Key, KeyExpiry, KeyGrant, Keys, KeySecret, MadeKey, NewKey
 from dynafs.core.access import ANONYMOUS_ID, AccessKey, Right, check_key_id, check_secret
-from dynafs.core.access.key import DISABLED_UNIX_MS, check_new_id, new_anonymous_key
+from dynafs.core.access.key import check_new_id, new_anonymous_key
 from dynafs.core.access.missing_buckets import expected_buckets
 from dynafs.core.access.owned_buckets import inheritance_warning
 from dynafs.core.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, given_by
@@ -130,13 +130,9 @@ class KeyRoutes:
 
     async def enable(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Enable a key, also one that was disabled by its expiry, as earlier releases did it."""
-
-        def enabled(key: AccessKey) -> AccessKey:
-            end_unix_ms = 0 if key.expires_unix_ms == DISABLED_UNIX_MS else key.expires_unix_ms
-            return msgspec.structs.replace(key, is_disabled=False, expires_unix_ms=end_unix_ms)
-
         await self._confirm_operator(call.caller.key)
-        return json_response(await changed_key(self._services, await self._change(call.target, enabled)))
+        found = await self._change(call.target, lambda key: key.with_status(is_disabled=False))
+        return json_response(await changed_key(self._services, found))
 
     async def allow_self_service(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Let a key replace its own secret, and manage its own service accounts."""

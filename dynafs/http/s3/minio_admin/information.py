@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from dynafs.api.operating.status import ClusterStatus, Disk
 from dynafs.core.access import Action
-from dynafs.core.access.derived import DerivedKey
+from dynafs.core.access.derived import limit_of
 from dynafs.core.files.bucket_fields import created_ms
 from dynafs.core.files.name import check_bucket
 from dynafs.core.files.quota import Limit, Quota
@@ -95,7 +95,7 @@ async def show_usage(call: AdminCall) -> object:
 async def show_caller(call: AdminCall) -> object:
     """Show the caller's policies, and the buckets that it may list."""
     key = call.key
-    limit = key.limit if isinstance(key, DerivedKey) else None
+    limit = limit_of(key)
     buckets = []
     for one in await _buckets(call, is_callers=True):
         access = {

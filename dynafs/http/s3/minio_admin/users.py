@@ -3,12 +3,10 @@
 from contextlib import suppress
 from typing import Literal
 
-from msgspec.structs import replace
-
 from dynafs.cluster.jobs.tasks import gather_bounded
 from dynafs.core.access import AccessKey, Action, Right, check_secret
 from dynafs.core.access.derived import DerivedKey
-from dynafs.core.access.key import DISABLED_UNIX_MS, FIRST_KEY_NAME, ID_PATTERN, check_new_id
+from dynafs.core.access.key import FIRST_KEY_NAME, ID_PATTERN, check_new_id
 from dynafs.core.access.teams.records import GROUP_PREFIX, group_id
 from dynafs.core.access.teams.roster import Roster
 from dynafs.errors import Forbidden, NotFound, RequestInvalid
@@ -81,7 +79,7 @@ async def add_user(call: AdminCall) -> None:
     new = AccessKey(id=user_id, created_unix_ms=call.services.clock.wall_ms(), self_service=True)
 
     def changed(found: AccessKey | None) -> AccessKey:
-        user = _with_status(_as_user(found or new), is_disabled=given.status == "disabled")
+        user = _as_user(found or new).with_status(is_disabled=given.status == "disabled")
         return user if keys.secret_of(user) == secret else keys.with_secret(user, secret)
 
     await call.services.effective_keys.confirm_operator(call.key)
@@ -92,7 +90,7 @@ async def set_user_status(call: AdminCall) -> None:
     """Disable or enable a user."""
     is_disabled = _is_disabled(call)
     user = _other_than_caller(call, await require_user(call, call.value("accessKey")))
-    await call.services.teams.update(user.id, lambda key: _with_status(_as_user(key), is_disabled=is_disabled))
+    await call.services.teams.update(user.id, lambda key: _as_user(key).with_status(is_disabled=is_disabled))
 
 
 async def remove_user(call: AdminCall) -> None:
@@ -160,11 +158,6 @@ def _is_disabled(call: AdminCall) -> bool:
     if call.value("status") not in ("enabled", "disabled"):
         raise RequestInvalid("status", "use enabled or disabled")
     return call.value("status") == "disabled"
-
-
-def _with_status(user: AccessKey, *, is_disabled: bool) -> AccessKey:
-    expires_unix_ms = 0 if user.expires_unix_ms == DISABLED_UNIX_MS else user.expires_unix_ms
-    return replace(user, is_disabled=is_disabled, expires_unix_ms=expires_unix_ms)
 
 
 def _other_than_caller(call: AdminCall, user: AccessKey) -> AccessKey:
