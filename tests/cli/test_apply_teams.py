@@ -1,6 +1,7 @@
 """Groups, named policies and service accounts in `dynafs apply` and `dynafs export`."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -225,3 +226,14 @@ async def test_concurrent_steps_turn_teams_on_and_share_a_parent(cluster):
         assert (await client.apply_spec(spec)).changes == []
         await client.apply_spec(Spec({}, {"alice": KeySpec()}, format=6), prune=True)
         assert await client.export_spec() == Spec({}, {"alice": KeySpec()})
+
+
+async def test_the_warning_of_lock_admins_sees_groups_and_parents(store):
+    async def warned(text):
+        return set(re.findall(r"(\w+) has, by its policy, permissions of an admin", await store.apply(text)))
+
+    everything = key_document(statement(action="s3:*", resource="*"))
+    await store.apply(TEAM + '[buckets.vault]\nobject_lock = true\nversioning = "enabled"')
+    assert await warned(f"[keys.narrow]\npolicy = '{everything}'") == set()
+    assert await warned('[groups."all staff"]\npolicies = ["readwrite"]') == {"alice", "bob", "carol", "dave"}
+    assert await warned('[keys.alice]\nname = "Alice"\n[keys.plain]\npolicies = ["readwrite"]') == {"plain"}

@@ -57,7 +57,7 @@ def add_steps(plan: Plan, record: AccessKey, edits: Sequence[Edit], *, narrows_f
     """
     if not edits:
         return record
-    after = edited(record, edits)
+    after = plan.edited[record.id] = edited(record, edits)
     check_record(after)
     if uses_teams(after):
         plan.catalog.upgrade.check(features.TEAMS)

@@ -1,10 +1,12 @@
-"""Warns when a spec makes a key or role admin of a locked bucket, by changing either of them."""
+"""Warns when a spec makes a key or role admin of a locked bucket, by changing either of them, a group or a policy."""
 
 from dynafs.admin.provisioning.keys import planned_key
 from dynafs.admin.provisioning.plan import Plan
 from dynafs.admin.provisioning.policies import wanted_policy
 from dynafs.core.access import AccessKey
 from dynafs.core.access.policy.lock_admins import is_lock_admin, is_operator, key_warning, owner_warning, policy_warning
+from dynafs.core.access.teams.effective import effective_key
+from dynafs.core.access.teams.roster import Roster
 from dynafs.core.files.versioning import versioning_of
 from dynafs.objects.catalog.buckets import MAKER
 
@@ -25,11 +27,22 @@ def warn_of_lock_admins(plan: Plan) -> None:
         policy = wanted_policy(name, spec.buckets[name], settings) if is_news else None
         if policy and (warning := policy_warning(policy, name)):
             plan.warn(at, warning)
+    _warn_of_keys(plan, locked, new)
+
+
+def _warn_of_keys(plan: Plan, locked: set[str], new: set[str]) -> None:
+    state = plan.state
+    spec = plan.spec
+    roster = Roster([*state.roster.records.values(), *plan.edited.values()])
     owners = {name: _owner(plan, name) for name in sorted(new)}
     for section, keys, specs in ("keys", state.keys, spec.access_keys), ("roles", state.roles, spec.roles or {}):
         for key_id in sorted({*specs, *(() if plan.prune else keys)}):
             before = keys.get(key_id, AccessKey(id=key_id))
-            after = planned_key(plan, before, specs[key_id]) if key_id in specs else before
+            after = plan.edited.get(key_id) or (planned_key(plan, before, specs[key_id]) if key_id in specs else before)
+            if after.parent:  # its parent stands for it
+                continue
+            before = effective_key(before, state.roster) or before
+            after = effective_key(after, roster) or after
             gained = {name for name in locked | new if is_lock_admin(after, name) and not is_lock_admin(before, name)}
             if not is_operator(after):
                 gained |= {name for name in new if is_lock_admin(after, name)}

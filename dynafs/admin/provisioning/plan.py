@@ -10,7 +10,7 @@ from msgspec import UNSET
 
 from dynafs.admin.provisioning.catalog import Catalog, State
 from dynafs.api.spec import Place, Spec, SpecChange, SpecOutcome, SpecRemark
-from dynafs.core.access import ANONYMOUS_ID, Action
+from dynafs.core.access import ANONYMOUS_ID, AccessKey, Action
 from dynafs.errors import BucketNotEmpty, BucketStateInvalid, Forbidden, NotSafe, NotSupported, RequestInvalid
 
 
@@ -69,6 +69,8 @@ class Plan:
         self.not_applied: list[Place] = []
         self.warnings: list[SpecRemark] = []
         self.problems: list[SpecRemark] = []
+        #: by id: the keys, groups and named policies that the steps change, as they will be
+        self.edited: dict[str, AccessKey] = {}
         #: the key with all public access, after the steps so far
         self.anonymous = state.keys[ANONYMOUS_ID]
 
