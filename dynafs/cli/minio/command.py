@@ -94,7 +94,7 @@ def _checked(connection: Connection, cluster: Spec, spec: Spec, *, overwrite: bo
     outcome = connection.talk(lambda client: _dry_run(client, spec))
     new_secrets = {str(one.at[1]) for one in outcome.changes if one.at[0] == "keys" and one.at[2:] == ("secret",)}
     if not overwrite and (gains := list(update.gains(new_secrets))):
-        _refuse(gains, "these changes may give keys more, or undo changes made in dynafs; --overwrite makes them")
+        _refuse(gains, "these changes may give keys more; --overwrite makes them, which cannot be undone")
     return outcome
 
 
