@@ -118,7 +118,7 @@ def stage(mixed, request):
 
 @pytest.mark.parametrize(
     ("stage", "row"),
-    [*(("n1", row) for row in ROWS), *(("n2", NAMED[name]) for name in SAMPLE)],
+    [*(("n1", row) for row in ROWS if row.name != "key import-minio"), *(("n2", NAMED[name]) for name in SAMPLE)],
     indirect=["stage"],
     ids=lambda one: OLD[one] if isinstance(one, str) else one.name,
 )
@@ -128,6 +128,11 @@ async def test_action_is_done(prepare, row):
     assert not await scene.unmet(row.done)
     if row.name == "encryption on":  # it would apply to the objects of later scenes
         await operator_table.clear(scene.other)
+
+
+async def test_import_of_minios_users_asks_for_the_upgrade(prepare):
+    row = NAMED["key import-minio"]
+    assert "upgrade all nodes" in await row.run(await prepare(row))
 
 
 async def test_other_commands_succeed(prepare):
