@@ -8,6 +8,7 @@ import msgspec
 from dynafs.core.access import AccessKey, Action, Right
 from dynafs.core.access.policy import Decision, RequestContext
 from dynafs.core.access.policy.condition_keys import CREATES_FILE
+from dynafs.core.access.policy.decision import LIMITS
 from dynafs.core.access.policy.reach import public_rights
 from dynafs.core.files import FileName, Version, VersionKind
 from dynafs.core.files.history.ids import NULL_ID
@@ -131,7 +132,7 @@ class Access(msgspec.Struct, frozen=True):
         if not await self.has_policies(bucket):
             return True
         decision = await self._decide(extra, bucket, None if extra.target == "bucket" else path, file)
-        if decision.is_allowed or decision.is_denied or decision.is_beyond_limit:
+        if decision.is_allowed or decision.is_denied or decision.source in LIMITS:
             return decision.is_allowed
         decision = await self._decide(done, bucket, path, file)
         return decision.is_allowed and decision.source not in _BY_POLICY

@@ -24,6 +24,7 @@ from dynafs.core.access.key import ROOT_KEY
 from dynafs.core.access.minio.marks import Mark
 from dynafs.core.access.policy import NO_CONTEXT, Decision, Policy, RequestContext
 from dynafs.core.access.policy.bucket_rules import NO_RULES, BucketRules, rules_of
+from dynafs.core.access.policy.decision import LIMITS
 from dynafs.core.access.policy.evaluation import UNMATCHED, decided_by, evaluate, facts_of
 from dynafs.core.access.policy.file_acls import SETTING_ACLS, depends_on_acl, on_private_file, on_public_file
 from dynafs.core.access.policy.reach import denying_reads, is_listed, is_within_session, may_list_buckets, named_folders
@@ -74,9 +75,10 @@ class Authorizer:
         This is the fast path for the common case. It needs no request context and no further checks, except whether a
         session may learn that an object is missing. False is not a refusal: it leaves the answer to `decide`.
         """
-        if action.target != "file" or action.needs_key or self._policies.may_deny(bucket):
+        # Joining a group that only allows must not take a key off this path.
+        if key.policy and not (key.grants and (key.groups or key.attached) and _only_allows(key)):
             return False
-        if key.policy and (policy := key.parsed_policy) and policy.has_deny:
+        if action.target != "file" or action.needs_key or self._policies.may_deny(bucket):
             return False
         if isinstance(key, DerivedKey) and key.limit:
             if action is not Action.GET_FILE or path is None:
@@ -184,7 +186,7 @@ class Authorizer:
             await self._read_tags(key, request, rules)
         decision = evaluate(key, request, rules)
         # Further grants cannot override a Deny, or a refusal by the session's own policy.
-        if decision.is_allowed or decision.is_denied or decision.is_beyond_limit:
+        if decision.is_allowed or decision.is_denied or decision.source in LIMITS:
             return decision
 
         # 2. Also the grants to everyone, and the rights of the bucket's maker.
@@ -286,7 +288,8 @@ class Authorizer:
             rules = (await self._policies.find(bucket)).rules
         else:
             rules = self._policies.last_known(bucket)
-        return tuple(filter(None, (key.parsed_policy, rules.policy, limit_of(key))))
+        limit = key.limit if isinstance(key, DerivedKey) else None  # as `limit_of`, but every GET comes here
+        return tuple(filter(None, (key.parsed_policy, rules.policy, limit)))
 
     async def mark(self, bucket: str) -> Mark:
         """Return by which rules a bucket's policy is read."""
@@ -330,6 +333,11 @@ class Authorizer:
             if not is_covered and (await self.decide(key, action, bucket, prefix, context)).is_allowed:
                 allowed.append(prefix)
         return allowed
+
+
+def _only_allows(key: AccessKey) -> bool:
+    policy = key.parsed_policy
+    return policy is None or not policy.has_deny
 
 
 def _may_learn_absence(key: AccessKey, action: Action, bucket: str) -> bool:

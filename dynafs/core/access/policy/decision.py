@@ -17,6 +17,8 @@ Source = Literal[
     "setting_acl",
     "default",
 ]
+#: The sources by which a session's or a service account's own policy refuses a request. Nothing can overrule them.
+LIMITS: tuple[Source, ...] = ("session", "account")
 
 
 class Origin(NamedTuple):
@@ -53,11 +55,6 @@ class Decision(NamedTuple):
     def is_denied(self) -> bool:
         """Whether a Deny has decided, which nothing can overrule."""
         return not self.is_allowed and self.statement is not None and self.source != "public_access_block"
-
-    @property
-    def is_beyond_limit(self) -> bool:
-        """Whether a session or a service account is refused by its own policy, which nothing can overrule either."""
-        return self.source in ("session", "account")
 
     @property
     def reason(self) -> str:

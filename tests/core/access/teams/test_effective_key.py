@@ -111,7 +111,7 @@ def test_limit_of_an_account_also_binds_the_owner_of_a_bucket_and_is_named():
         (request(path="b"), "Statement[1] of the service account's policy denies it"),
     ):
         decision = evaluate(key, asked, maker="ann")
-        assert (decision.is_allowed, decision.is_beyond_limit, decision.reason) == (False, True, reason)
+        assert (decision.is_allowed, decision.source, decision.reason) == (False, "account", reason)
 
 
 def test_policy_of_an_account_has_the_meaning_that_it_came_with():
