@@ -1,7 +1,8 @@
 """`dynafs key import-minio`."""
 
+import secrets
 from pathlib import Path
-from typing import Annotated, NoReturn
+from typing import Annotated
 
 import msgspec
 import typer
@@ -16,9 +17,9 @@ from dynafs.config.user_files import user_path
 from dynafs.core.access.missing_buckets import NO_BUCKET
 from dynafs.errors import ServerRefused
 from dynafs.from_minio.users.archive import ArchiveInvalid, read_archive
+from dynafs.from_minio.users.conflicts import conflicts
 from dynafs.from_minio.users.keys import KeyImport
 from dynafs.from_minio.users.roles import RoleImport
-from dynafs.from_minio.users.updates import Update
 
 _KINDS = {"keys": "key", "roles": "role", "groups": "group", "policies": "policy"}
 
@@ -51,9 +52,6 @@ def import_minio(
     with_roles: Annotated[
         bool, typer.Option("--roles", help="Also make each policy a role for users of OpenID Connect.")
     ] = False,
-    overwrite: Annotated[
-        bool, typer.Option("--overwrite", help="Also make the changes that may let an imported key do more than now.")
-    ] = False,
 ) -> None:
     """Import MinIO's users, service accounts, groups and policies.
 
@@ -77,24 +75,31 @@ def import_minio(
         wanted.note_policies_for_roles()
     if len(msgspec.json.encode(wanted.spec)) > SPEC_SIZE_BYTES_MAX:
         fail(f"{path}: the keys and their policies exceed {SPEC_SIZE_BYTES_MAX >> 20} MiB together", EXIT_USAGE)
-    outcome = _checked(connection, cluster, wanted.spec, overwrite=overwrite)
-    if not dry_run:
-        outcome = replace(outcome, changes=connection.talk(lambda client: client.apply_spec(wanted.spec)).changes)
+    if lines := list(conflicts(cluster, wanted.spec)):
+        fail("nothing is imported: use another name for each of these, in MinIO or in dynafs", EXIT_REFUSED, lines)
+    outcome = connection.talk(lambda client: _import(client, wanted, dry_run=dry_run))
     report = _report_of(cluster, wanted, outcome, is_dry_run=dry_run)
     connection.show(report, _print_report)
     if report.skipped:
         raise typer.Exit(EXIT_REFUSED)
 
 
-def _checked(connection: Connection, cluster: Spec, spec: Spec, *, overwrite: bool) -> SpecOutcome:
-    """Return the outcome of a dry run, or exit if the import must not be made."""
-    update = Update(cluster, spec)
-    if conflicts := list(update.conflicts()):
-        _refuse(conflicts, "use another name for each of these, in MinIO or in dynafs")
-    outcome = connection.talk(lambda client: _dry_run(client, spec))
-    new_secrets = {str(one.at[1]) for one in outcome.changes if one.at[0] == "keys" and one.at[2:] == ("secret",)}
-    if not overwrite and (gains := list(update.gains(new_secrets))):
-        _refuse(gains, "these changes may give keys more; --overwrite makes them, which cannot be undone")
+async def _import(client: DynafsClient, wanted: KeyImport, *, dry_run: bool) -> SpecOutcome:
+    """A key cannot get a parent, so the flattened service accounts are revoked and made again, after all else."""
+    keys = dict(wanted.spec.access_keys)
+    accounts = {key_id: keys.pop(key_id) for key_id in wanted.replaced}
+    rest = replace(wanted.spec, access_keys=keys)
+    outcome = await _dry_run(client, rest)
+    if accounts:  # Their ids are still taken, so they are validated under others.
+        stand_ins = {secrets.token_hex(): account for account in accounts.values()}
+        await _dry_run(client, replace(rest, access_keys=keys | stand_ins))
+    if dry_run:
+        return outcome
+    outcome = replace(outcome, changes=(await client.apply_spec(rest)).changes)
+    if accounts:
+        for key_id in accounts:
+            await client.revoke_key(key_id)
+        await client.apply_spec(Spec(access_keys=accounts))
     return outcome
 
 
@@ -107,16 +112,12 @@ async def _dry_run(client: DynafsClient, spec: Spec) -> SpecOutcome:
         raise
 
 
-def _refuse(lines: list[str], advice: str) -> NoReturn:
-    fail(f"nothing is imported: {advice}", EXIT_REFUSED, lines)
-
-
 def _report_of(cluster: Spec, wanted: KeyImport, outcome: SpecOutcome, *, is_dry_run: bool) -> Report:
     for warning in outcome.warnings:
         if not warning.message.startswith(NO_BUCKET):  # a move copies the buckets after the keys
             subject = f"{_KINDS[str(warning.at[0])]} {warning.at[1]}"
             wanted.notes.setdefault(subject, set()).add(warning.message)
-    changed = {_label(one.at) for one in outcome.changes}
+    changed = {_label(one.at) for one in outcome.changes} | {*wanted.replaced}
     existing = _labels(cluster)
     return Report(
         is_dry_run=is_dry_run,

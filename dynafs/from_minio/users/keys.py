@@ -4,7 +4,9 @@ import re
 import secrets
 from collections import Counter
 from datetime import UTC, datetime
-from functools import partial
+from functools import cached_property, partial
+
+from msgspec.structs import replace
 
 from dynafs.api.spec import KeySpec, Spec
 from dynafs.core.access.key import (
@@ -38,6 +40,7 @@ class KeyImport:
     """Translates the users, service accounts, groups and policies of an export.
 
     spec: all that is imported.
+    replaced: the ids of flattened keys that become service accounts. They must be revoked first.
     skipped: the ids of keys, and the groups and policies, that are not imported, each with the reason.
     notes: the differences from MinIO, by subject.
     """
@@ -55,6 +58,7 @@ class KeyImport:
         self._root_key = root_key or root_user
         self._keys: dict[str, KeySpec] = {}
         self._account_counts = Counter[str]()
+        self.replaced: list[str] = []
         self.skipped: dict[str, str] = {}
         self.notes: dict[str, set[str]] = {}
         self._teams = TeamImport(archive, cluster, self._note)
@@ -104,7 +108,37 @@ class KeyImport:
                 self._keys[key_id] = KeySpec(disabled=True)
                 self._note(f"key {key_id}", "cannot be updated, so it is disabled")
         else:
-            self._keys[key_id] = key
+            is_flat = _is_flat(self._cluster.access_keys.get(key_id, KeySpec()))
+            self._keys[key_id] = self._in_place_of_flat(key_id, key) if is_flat else key
+
+    def _in_place_of_flat(self, key_id: str, key: KeySpec) -> KeySpec:
+        """Return what a flattened key becomes. It keeps what an operator has added to it."""
+        if not key.parent:
+            self._note(f"key {key_id}", "gets MinIO's groups and named policies in place of its own policy")
+            return replace(key, name="", policy="", username="", expires=None, self_service=True)
+        if self._has_own_permissions(key_id):
+            self.skipped[key_id] = (
+                "it has grants, groups, named policies or accounts, or a bucket policy names it. A service account "
+                "would lose those, so only its secret, status and expiry are updated; remove them, and import again"
+            )
+            is_off = key.disabled or self._keys.get(key.parent, KeySpec()).disabled
+            return KeySpec(secret=key.secret, expires=key.expires, disabled=bool(is_off))
+        self._note(f"key {key_id}", f"becomes a service account of {key.parent}")
+        for name, bucket in self._cluster.buckets.items():
+            if bucket.owner == key_id:
+                self._note(f"key {key_id}", f"owns the bucket {name}, where it now needs its parent's permissions")
+        self.replaced.append(key_id)
+        return key
+
+    def _has_own_permissions(self, key_id: str) -> bool:
+        known = self._cluster.access_keys[key_id]
+        is_named = any(f'{key_id}"' in (one.policy or "") for one in self._cluster.buckets.values())
+        return bool(known.grants or known.rights or known.policies) or is_named or key_id in self._members_and_parents
+
+    @cached_property
+    def _members_and_parents(self) -> set[str]:
+        members = {one for group in (self._cluster.groups or {}).values() for one in group.members or ()}
+        return members | {key.parent for key in self._cluster.access_keys.values() if key.parent}
 
     def _parent_of(self, account: ServiceAccount) -> str:
         is_of_root = account.parent == self._root_user and account.parent not in self._archive.users
@@ -114,16 +148,14 @@ class KeyImport:
         """Raise RequestInvalid if an id is invalid or taken."""
         if check_new_id(key_id) in (self._cluster.roles or ()) or key_id in self._keys:
             raise RequestInvalid("id", "a role or a user has it")
-        if (known := self._cluster.access_keys.get(key_id)) is None or is_same_key(known, parent):
+        known = self._cluster.access_keys.get(key_id)
+        if known is None or is_same_key(known, parent) or _is_flat(known):
             return
-        again = f"run `dynafs key revoke {key_id}` and import again"
-        if _is_flat(known):
-            raise RequestInvalid("id", f"an earlier release has imported it, so it is kept; to update it, {again}")
         raise RequestInvalid(
             "id",
             f"dynafs has another key with this id, named {known.name or key_id!r}. First make a key with the same "
             "permissions (`dynafs key create`) and give it to that key's clients and to this shell. "
-            f'Then {again}; see "A user named admin" in from-minio.md',
+            f'Then run `dynafs key revoke {key_id}` and import again; see "A user named admin" in from-minio.md',
         )
 
     def _user(self, key_id: str, user: User) -> KeySpec:

@@ -4,6 +4,8 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from dynafs.api.spec import GroupSpec, KeySpec, PolicySpec, Spec
 from dynafs.core.access.teams.records import ATTACHED_MAX, BUILT_IN, GROUPS_MAX, check_team_name, name_of
 from dynafs.errors import PolicyInvalid, RequestInvalid
@@ -65,10 +67,13 @@ class TeamImport:
     def groups_with(self, users: Collection[str]) -> dict[str, GroupSpec]:
         """Return the groups, given the users that are imported. Other members that they have in dynafs stay."""
         existing = self._cluster.groups or {}
-        for name in existing.keys() - self._archive.groups.keys():
-            if existing[name].rules == "minio" and any(one in users for one in existing[name].members or ()):
-                self._note(f"group {name}", "is not in the export, but keeps its members; see `dynafs group delete`")
         groups = {}
+        for name in sorted(existing.keys() - self._of_groups.keys()):
+            known = existing[name]
+            staying = tuple(one for one in known.members or () if one not in users)
+            if known.rules == "minio" and staying != (known.members or ()):
+                groups[name] = replace(known, members=staying)
+                self._note(f"group {name}", "is not part of this import, so the imported users leave it")
         for name, policies in self._of_groups.items():
             given = self._archive.groups[name]
             known = existing.get(name, GroupSpec())

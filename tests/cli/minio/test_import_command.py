@@ -82,9 +82,7 @@ async def test_a_real_export_is_tried_imported_and_updated(operator, tmp_path):
     assert "does not exist" in str(later["notes"]["policy deleted"])
     assert await reads(operator, "ANNPHONE.phone-secret") == [401] * 3
     assert await reads(operator, "viewer.viewer-secret") == [403] * 3
-    assert "revoke" in str(
-        (await report(operator, changed(tmp_path, svcaccts=b"{}"), "--overwrite"))["notes"]["key BOBJOB"]
-    )
+    assert "revoke" in str((await report(operator, changed(tmp_path, svcaccts=b"{}")))["notes"]["key BOBJOB"])
 
 
 async def test_the_structure_is_carried_and_stays_alive(operator, tmp_path):
@@ -120,14 +118,24 @@ NARROWED = {
 }
 
 
-async def test_a_second_import_undoes_a_restriction_only_with_consent(operator):
+async def test_a_second_import_makes_what_was_imported_match_the_export(operator):
     await report(operator, REAL)
+    imported = await operator.export_spec(with_secrets=True)
     for line, change in NARROWED.items():
         await operator.apply_spec(change)
-        before = await operator.export_spec(with_secrets=True)
-        code, _, err = await run(operator, REAL, "--root-user", "minio-root")
-        assert (code, line in err, await operator.export_spec(with_secrets=True)) == (1, True, before), err
-        assert (await report(operator, REAL, "--overwrite"))["updated"] == [line.partition(":")[0].removeprefix("key ")]
+        assert (await report(operator, REAL))["updated"] == [line.partition(":")[0].removeprefix("key ")]
+        assert await operator.export_spec(with_secrets=True) == imported, line
+
+
+async def test_a_group_that_has_left_the_export_gives_nothing_any_more(operator, tmp_path):
+    group = {"guests": {"status": "enabled", "members": ["guest"]}}
+    users = {"guest": {"secretKey": "guest-secret", "status": "enabled"}}
+    await report(
+        operator, changed(tmp_path, users=users, groups=group, group_mappings={"guests": {"policy": "readonly"}})
+    )
+    assert await reads(operator, "guest.guest-secret") == [200] * 3
+    assert (await report(operator, changed(tmp_path, users=users)))["updated"] == ["group guests"]
+    assert await reads(operator, "guest.guest-secret") == [403] * 3
 
 
 async def test_what_only_dynafs_has_outlasts_every_import(operator):
@@ -135,7 +143,7 @@ async def test_what_only_dynafs_has_outlasts_every_import(operator):
     own = {"viewer": KeySpec(policies=("readonly", "no-bob"), self_service=False), "ours": KeySpec(secret="our-secret")}
     policies = {"no-bob": PolicySpec(policy=json.dumps(NO_BOB))}
     await operator.apply_spec(Spec(access_keys=own, policies=policies, groups={"staff": GroupSpec(members=("ours",))}))
-    await report(operator, REAL, "--overwrite")
+    await report(operator, REAL)
     assert await reads(operator, "viewer.viewer-secret") == [200, 200, 403]
     assert (await run(operator, REAL))[0] == 1  # without --root-user
     spec = await operator.export_spec()
@@ -159,18 +167,48 @@ OURS = {"ours": KeySpec(secret="our-secret", policies=("readonly",))}
 async def test_policies_and_groups_of_other_keys_are_never_overwritten(operator, tmp_path, subject, present):
     await operator.apply_spec(present)
     before = await operator.export_spec()
-    code, _, err = await run(operator, changed(tmp_path, policies={"readonly": ONLY_BOB}), "--overwrite")
+    code, _, err = await run(operator, changed(tmp_path, policies={"readonly": ONLY_BOB}))
     assert (code, subject in err, await operator.export_spec()) == (1, True, before), err
 
 
-async def test_a_key_of_an_earlier_release_stays_until_it_is_revoked(operator):
-    flat = KeySpec(name="MinIO: user", secret="viewer-secret", policy=json.dumps(ONLY_BOB))
-    await operator.apply_spec(Spec(access_keys={"viewer": flat}))
-    code, out, _ = await run(operator, REAL, "--root-user", "minio-root", "--overwrite")
-    assert (code, "dynafs key revoke viewer" in out) == (1, True)
-    assert await reads(operator, "viewer.viewer-secret") == [403, 403, 200]
-    await operator.revoke_key("viewer")
-    assert (await report(operator, REAL))["created"] == ["viewer"]
+def flat(name, secret, **fields):
+    return KeySpec(name=f"MinIO: {name}", secret=secret, policy=json.dumps(ONLY_BOB), **fields)
+
+
+async def test_flattened_keys_become_users_and_service_accounts(operator):
+    keys = {
+        ANN: flat("user", "earlier-secret", grants={"other": ("read",)}, expires=datetime(2001, 1, 1, tzinfo=UTC)),
+        "ANNPHONE": flat(f"phone of {ANN}", "phone-secret", username=ANN),
+        "gone": flat("user", "gone-secret"),
+    }
+    await operator.apply_spec(Spec(access_keys=keys))
+    before = await operator.export_spec()
+    tried = await report(operator, REAL, "--dry-run")
+    assert (tried["updated"], await operator.export_spec()) == (["ANNPHONE", ANN], before)
+    assert await report(operator, REAL) == tried | {"is_dry_run": False}
+    assert await reads(operator, f"{ANN}.8 ch.ars") == [200, 200, 403]
+    assert await reads(operator, "ANNPHONE.phone-secret") == [200, 403, 403]
+    after = (await operator.export_spec()).access_keys
+    assert (after[ANN].grants, after["ANNPHONE"].parent) == ({"other": ("read",)}, ANN)
+    assert after["gone"] == before.access_keys["gone"]
+    assert (await report(operator, REAL))["updated"] == []
+
+
+async def test_a_flattened_service_account_keeps_its_grants(operator):
+    key = flat(f"phone of {ANN}", "earlier-secret", username=ANN, grants={"home": ("read",)})
+    await operator.apply_spec(Spec(access_keys={"ANNPHONE": key}))
+    code, out, _ = await run(operator, REAL, "--root-user", "minio-root")
+    assert (code, "ANNPHONE: it has grants" in out) == (1, True)
+    assert await reads(operator, "ANNPHONE.phone-secret") == [200] * 3
+
+
+async def test_a_flattened_service_account_keeps_the_deny_of_a_bucket(operator):
+    deny = {**NO_BOB["Statement"][0], "Resource": "arn:aws:s3:::home/*"}
+    policy = {**NO_BOB, "Statement": [{**deny, "Principal": {"AWS": "arn:aws:iam:::user/ANNPHONE"}}]}
+    keys = {"ANNPHONE": flat(f"phone of {ANN}", "phone-secret", username=ANN)}
+    await operator.apply_spec(Spec({"home": BucketSpec(policy=json.dumps(policy))}, keys))
+    assert (await run(operator, REAL, "--root-user", "minio-root"))[0] == 1
+    assert await reads(operator, "ANNPHONE.phone-secret") == [403] * 3
 
 
 async def test_an_imported_user_whose_new_deny_is_lost_is_disabled(operator, tmp_path):
