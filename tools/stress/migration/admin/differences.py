@@ -12,6 +12,8 @@ class Side(StrEnum):
 
     MINIO = "MinIO"
     DYNAFS = "dynafs"
+    #: The exit codes are equal, and only the outputs differ.
+    NEITHER = "neither"
 
 
 #: By their names in the manual.
@@ -21,12 +23,13 @@ INTENDED = {
     "Restricted accounts": Side.MINIO,
     "Accounts and sessions": Side.MINIO,
     "Ended sessions": Side.MINIO,
-    "Other settings": Side.MINIO,
-    "Other commands": Side.MINIO,
+    "Other settings and commands": Side.MINIO,
     "Edited accounts": Side.MINIO,
     "Own accounts": Side.DYNAFS,
     "Accepted input": Side.DYNAFS,
     "Newer calls": Side.DYNAFS,
+    "Accounts of others": Side.NEITHER,
+    "Listings": Side.NEITHER,
 }
 
 
@@ -34,15 +37,16 @@ def problems_in(transcript: Transcript) -> Iterator[str]:
     """Yield each difference that is not intended, and each intended one that is missing."""
     for line, expected, found in transcript:
         if line.difference:
-            side = INTENDED[line.difference]
-            wider, narrower = (expected, found) if side is Side.MINIO else (found, expected)
-            if not _allows_more(wider[-1], narrower[-1]):
-                yield f"{line.text}\n      {side} alone should allow this{_contrast(expected, found)}"
+            if not _differs(INTENDED[line.difference], expected[-1], found[-1]):
+                yield f"{line.text}\n      does not show the case {line.difference!r}{_contrast(expected, found)}"
         elif [one[:2] for one in expected] != [one[:2] for one in found]:
             yield line.text + _contrast(expected, found)
 
 
-def _allows_more(wider: Seen, narrower: Seen) -> bool:
+def _differs(side: Side, theirs: Seen, ours: Seen) -> bool:
+    if side is Side.NEITHER:
+        return theirs.code == ours.code and theirs.fields != ours.fields
+    wider, narrower = (theirs, ours) if side is Side.MINIO else (ours, theirs)
     if wider.allowed is None or narrower.allowed is None:
         return not wider.code and bool(narrower.code)
     return wider.allowed > narrower.allowed

@@ -4,25 +4,25 @@ import json
 import re
 from typing import Any
 
-#: Clients match the messages of these errors too.
-_MATCHED = (
-    "The specified user does not exist",
-    "The specified group does not exist",
-    "The specified service account is not found",
-    "The canned policy does not exist",
-    "policy change is already in effect",
-)
+from tools.stress.migration.source import ROOT_USER
+
+#: Terraform matches these messages beside the codes.
+_MATCHED = ("The specified group does not exist", "The specified service account is not found")
+#: Scripts look for these in plain text, which has no codes.
+_SEARCHED = ("The specified user does not exist", "The canned policy does not exist", "already in effect")
 _TIMES = ("updatedAt", "CreateDate", "UpdateDate", "timestamp", "Timestamp", "created", "lastUpdate", "lastModified")
 #: Where answers describe the server: {words of a command or call: the paths that scripts read}
 _READ = {
     "admin info": ("status", "info.mode", "info.servers.0.state", "info.servers.0.drives.0.state"),
     "service restart": (),
-    "ready": (),
+    "ready ": (),
+    "cp ": (),
     "info(": ("mode", "servers.0.state", "servers.0.drives.0.state"),
     "account_info(": ("AccountName", "Policy", *(f"Buckets.{n}.{f}" for n in range(3) for f in ("name", "access"))),
     "get_data_usage_info(": (),
     "service_restart(": (),
     "bucket_quota_get(": ("quota",),
+    "--expiry-duration": ("status", "accessKey"),
     "config set": ("status",),
 }
 
@@ -41,7 +41,11 @@ def of_success(command: str, output: str) -> object:
 
 def of_failure(output: str) -> object:
     """Return the codes in an error, and those messages that clients match."""
-    return sorted({*re.findall(r'"Code": ?"(\w+)"', output), *(one for one in _MATCHED if one in output)})
+    codes = re.findall(r'"Code": ?"(\w+)"', output)
+    # MinIO reports some invalid arguments as errors of its own.
+    codes = ["XMinioAdminInvalidArgument" if one == "InternalError" else one for one in codes]
+    messages = _MATCHED if codes else _MATCHED + _SEARCHED
+    return sorted({*codes, *(one for one in messages if one in output)})
 
 
 def _documents(output: str) -> list[Any]:
@@ -71,6 +75,8 @@ def _plain(value: Any, field: str = "") -> Any:
     if isinstance(value, dict):
         if "Statement" in value:
             return _policy(value)
+        if value.get("impliedPolicy") and value.get("parentUser") == ROOT_USER:  # MinIO shows none for the root
+            value = value | {"policy": None}
         if field == "svcaccs":  # this release of MinIO leaves the other fields empty
             return {name: value[name] for name in ("accessKey", "expiration")}
         return {name: _plain(one, name) for name, one in sorted(value.items()) if name not in _TIMES}

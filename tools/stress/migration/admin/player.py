@@ -69,7 +69,7 @@ class Player:
 
     def _run(self, command: str) -> Seen:
         name, command = command.split(" = ", 1) if re.match(r"\w+ = ", command) else ("", command)
-        values = {known: one.key_id for known, one in self.generated.items()} | dict(self._variables)
+        values = {known: one.key_id for known, one in self.generated.items()} | {**self._variables, "URL": self.url}
         for known, value in values.items():
             command = command.replace(f"${known}", value)
         match command.split(" ", 2):

@@ -8,7 +8,7 @@
     caller NAME ID SECRET       names a credential. Without this line, the caller `ann` is `ann` with `ann-secret`.
 
 `A || B` runs B if A fails. `NAME = LINE` makes a caller of the credential that LINE prints, and `$NAME` is its id.
-`$SOON` is a day of the next month, and `$WEBHOOK` the URL of a webhook.
+`$URL` is that of the store, `$SOON` a day of the next month, and `$WEBHOOK` the URL of a webhook.
 A line that ends in `#! CASE` must differ as `differences` says. Lines that begin with `#` are comments.
 """
 
