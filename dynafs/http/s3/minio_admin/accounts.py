@@ -7,13 +7,14 @@ from typing import Annotated, Literal
 from msgspec import Meta, Raw
 
 from dynafs.core.access import AccessKey, Right
+from dynafs.core.access.minio.documents import read_user_policy
 from dynafs.core.access.minio.policy_checks import check_user_policy
 from dynafs.errors import NotFound, RequestInvalid
 from dynafs.http.s3.call import iso_time
 from dynafs.http.s3.minio_admin.call import AdminCall, Body
 from dynafs.http.s3.minio_admin.errors import AdminError
 from dynafs.http.s3.minio_admin.policies import joined_policy
-from dynafs.http.s3.minio_admin.users import can_be_parent, checked_id
+from dynafs.http.s3.minio_admin.users import can_be_parent, check_enabled, checked_id
 from dynafs.objects.teams.accounts import AccountTerms
 
 _Time = Annotated[datetime, Meta(tz=True)] | None
@@ -46,11 +47,13 @@ async def add_account(call: AdminCall) -> object:
     call.audit(parent=parent_id, accessKey=given.access_key)
     terms = AccountTerms(given.name, given.description, secret=given.secret_key or None)
     terms = _completed(call, terms, given.expiration, given.policy)
+    if call.key.allows(Right.OPERATE):  # others must not learn about a user, and are refused below
+        await check_enabled(call, parent_id)
     account, secret = await call.services.accounts.create(
         call.key, checked_id(parent_id), terms, given.access_key or ""
     )
     call.audit(accessKey=account.id)
-    expiration = iso_time(account.expires_unix_ms)
+    expiration = _expiration_of(account)
     return {"credentials": {"accessKey": account.id, "secretKey": secret, "expiration": expiration}}
 
 
@@ -65,6 +68,8 @@ async def update_account(call: AdminCall) -> None:
     )
     call.audit(status=given.new_status, hasNewSecret=bool(terms.secret))
     terms = _completed(call, terms, given.new_expiration, given.new_policy)
+    if terms.policy and not read_user_policy(terms.policy.encode())[1]:  # MinIO ignores such a policy here
+        terms = terms._replace(policy=None)
     await call.services.accounts.change(call.key, _named_id(call), terms)
 
 
@@ -77,6 +82,7 @@ async def show_account(call: AdminCall) -> dict[str, object]:
     """Show a service account with its own policy, or else with those of its parent."""
     account = await call.services.accounts.show(call.key, _named_id(call))
     shown = _shown(account) | {"policy": account.policy or await joined_policy(call, account.parent)}
+    del shown["accessKey"]
     if not account.expires_unix_ms:
         del shown["expiration"]
     return shown
@@ -136,6 +142,10 @@ def _completed(call: AdminCall, terms: AccountTerms, expiration: datetime | None
     return terms
 
 
+def _expiration_of(account: AccessKey) -> str:
+    return iso_time(account.expires_unix_ms).replace(".000Z", "Z")
+
+
 def _shown(account: AccessKey) -> dict[str, object]:
     shown = {
         "accessKey": account.id,
@@ -144,6 +154,6 @@ def _shown(account: AccessKey) -> dict[str, object]:
         "impliedPolicy": not account.policy,
         "name": account.name,
         "description": account.description,
-        "expiration": iso_time(account.expires_unix_ms),
+        "expiration": _expiration_of(account),
     }
     return {name: value for name, value in shown.items() if value != ""}

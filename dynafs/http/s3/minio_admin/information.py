@@ -93,7 +93,7 @@ async def show_usage(call: AdminCall) -> object:
 
 
 async def show_caller(call: AdminCall) -> object:
-    """Show the caller's policies, and the buckets that it may list."""
+    """Show the caller's policies, and the buckets that it may list or write."""
     key = call.key
     limit = limit_of(key)
     buckets = []
@@ -103,7 +103,8 @@ async def show_caller(call: AdminCall) -> object:
             "write": await call.access.allows(Action.PUT_FILE, one.name, ""),
         }
         usage = {"size": one.size_bytes, "objects": one.objects} if access["read"] else {}
-        buckets.append({"name": one.name, "created": iso_time(one.created_unix_ms), "access": access, **usage})
+        if any(access.values()):
+            buckets.append({"name": one.name, "created": iso_time(one.created_unix_ms), "access": access, **usage})
     policy = limit.text if limit else await joined_policy(call, key.id)
     return {"AccountName": key.id, "Policy": Raw(policy), "Buckets": buckets}
 

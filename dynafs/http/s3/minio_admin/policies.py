@@ -14,7 +14,7 @@ from dynafs.errors import NotFound, RequestInvalid
 from dynafs.http.s3.call import iso_time
 from dynafs.http.s3.minio_admin.call import AdminCall, Body
 from dynafs.http.s3.minio_admin.errors import AdminError
-from dynafs.http.s3.minio_admin.users import require_user
+from dynafs.http.s3.minio_admin.users import check_enabled, require_user
 
 
 class _Association(Body):
@@ -56,7 +56,7 @@ async def list_policies(call: AdminCall) -> object:
 async def set_policies(call: AdminCall) -> None:
     """Replace all named policies of a user or a group."""
     name = call.value("userOrGroup")
-    holder_id = group_id(name) if call.value("isGroup") == "true" else (await require_user(call, name)).id
+    holder_id = group_id(name) if call.value("isGroup") == "true" else await _enabled_user_id(call, name)
     wanted = filter(None, map(str.strip, call.value("policyName").split(",")))
     await call.services.teams.change_policies(holder_id, attach=wanted, detaches_others=True)
 
@@ -80,7 +80,17 @@ async def _association(call: AdminCall) -> tuple[str, list[str]]:
     call.audit(user=given.user, group=given.group, policies=given.policies)
     if bool(given.user) == bool(given.group) or not given.policies:
         raise RequestInvalid("body", "name at least one policy, and either a user or a group")
-    return group_id(given.group) if given.group else (await require_user(call, given.user)).id, given.policies
+    if given.user:
+        return await _enabled_user_id(call, given.user), given.policies
+    group = await call.services.key_records.require(group_id(given.group))
+    if group.is_disabled:
+        raise RequestInvalid("group", f"{given.group} is disabled; enable it first, or use `dynafs group`")
+    return group.id, given.policies
+
+
+async def _enabled_user_id(call: AdminCall, user_id: str) -> str:
+    await check_enabled(call, user_id)
+    return (await require_user(call, user_id)).id
 
 
 def _applied(call: AdminCall, field: str, names: list[str]) -> object:
@@ -137,8 +147,10 @@ async def joined_policy(call: AdminCall, user_id: str) -> str:
     records = []
     if user:
         roster = await call.services.key_records.around(user)
-        holders = [user, *(one for one in roster.groups_of(user).values() if not one.is_disabled)]
-        records = [user, *(one for holder in holders for one in roster.policies_of(holder).values())]
+        groups = roster.groups_of(user).values()
+        holders = [user, *(one for one in groups if not one.is_disabled)]
+        if not (user.is_disabled or any(one.is_disabled and one.from_minio for one in groups)):
+            records = [user, *(one for holder in holders for one in roster.policies_of(holder).values())]
     statements = []
     for text in dict.fromkeys(one.policy for one in records if one.policy):
         listed = {name.lower(): value for name, value in json.loads(text).items()}.get("statement") or []

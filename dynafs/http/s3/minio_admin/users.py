@@ -56,6 +56,14 @@ async def require_user(call: AdminCall, user_id: str) -> AccessKey:
     return _as_user(await call.services.key_records.require(checked_id(user_id)))
 
 
+async def check_enabled(call: AdminCall, user_id: str) -> None:
+    """Raise AdminError for a disabled user, whom MinIO takes for missing when it is to get policies or accounts."""
+    user = await call.services.key_records.read(checked_id(user_id))
+    if user and user.is_disabled:
+        message = f"The specified user does not exist, or is disabled (enable {user_id} first)"
+        raise AdminError(404, "XMinioAdminNoSuchUser", message)
+
+
 async def _named_user(call: AdminCall) -> AccessKey:
     key = await call.services.key_records.require(checked_id(call.value("accessKey")))
     if key.name == FIRST_KEY_NAME:
@@ -89,18 +97,21 @@ async def add_user(call: AdminCall) -> None:
 async def set_user_status(call: AdminCall) -> None:
     """Disable or enable a user."""
     is_disabled = _is_disabled(call)
-    user = _other_than_caller(call, await require_user(call, call.value("accessKey")))
+    user = _other_than_caller(call, await require_user(call, call.value("accessKey")), "XMinioAdminInvalidArgument")
     await call.services.teams.update(user.id, lambda key: _as_user(key).with_status(is_disabled=is_disabled))
 
 
 async def remove_user(call: AdminCall) -> None:
     """Revoke a user with all service accounts."""
-    await call.services.access_keys.revoke(_other_than_caller(call, await _named_user(call)).id)
+    user = _other_than_caller(call, await _named_user(call), "XMinioIAMActionNotAllowed")
+    await call.services.access_keys.revoke(user.id)
 
 
 async def show_user(call: AdminCall) -> object:
     """Show a user to an operator, or to that user."""
-    if isinstance(call.key, DerivedKey) or call.value("accessKey") != call.key.id:
+    policy = call.key.parsed_policy
+    is_denied = policy and policy.admin.is_denied("admin:GetUser")
+    if is_denied or isinstance(call.key, DerivedKey) or call.value("accessKey") != call.key.id:
         await call.access.require(Action.OPERATE)
     user = await _named_user(call)
     return _shown(call, user, await call.services.key_records.around(user))
@@ -137,14 +148,14 @@ async def set_group_status(call: AdminCall) -> None:
 
 
 async def show_group(call: AdminCall) -> object:
-    """Show a group with its members and policies."""
+    """Show a group with its members, and with its policies while it is enabled."""
     group = await call.services.key_records.require(group_id(call.value("group")))
     roster = await call.services.teams.recent_roster()
     return {
         "name": call.value("group"),
         "status": "disabled" if group.is_disabled else "enabled",
         "members": [one.id for one in roster.below(group)],
-        "policy": ",".join(roster.policies_of(group)),
+        "policy": "" if group.is_disabled else ",".join(roster.policies_of(group)),
         "updatedAt": iso_time(group.created_unix_ms),
     }
 
@@ -160,9 +171,9 @@ def _is_disabled(call: AdminCall) -> bool:
     return call.value("status") == "disabled"
 
 
-def _other_than_caller(call: AdminCall, user: AccessKey) -> AccessKey:
+def _other_than_caller(call: AdminCall, user: AccessKey, code: str) -> AccessKey:
     if user.id == call.key.id:
-        raise AdminError(403, "XMinioIAMActionNotAllowed", "this would lock the caller out; use another operator's key")
+        raise AdminError(403, code, "this would lock the caller out; use another operator's key")
     return user
 
 
