@@ -25,10 +25,11 @@ INTENDED = {
     "Ended sessions": Side.MINIO,
     "Other settings and commands": Side.MINIO,
     "Edited accounts": Side.MINIO,
-    "Own accounts": Side.DYNAFS,
+    "Names": Side.MINIO,
+    "Self-service": Side.DYNAFS,
     "Accepted input": Side.DYNAFS,
     "Newer calls": Side.DYNAFS,
-    "Accounts of others": Side.NEITHER,
+    "Other codes": Side.NEITHER,
     "Listings": Side.NEITHER,
 }
 
