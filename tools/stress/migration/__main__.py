@@ -5,8 +5,10 @@
     scripts         runs the fixed scripts of --admin, and three seeds
     interruptions   kills 30 imports or cuts their power, and fills the disk of five; each must resume. Needs root.
 
-With --random, each seed instead draws a layout, a history and policies for MinIO. Every object, version and permission
-must then be as in MinIO, before and after `dynafs minio remove`. Even seeds use the newest MinIO, odd ones the oldest.
+With --random, each seed instead draws a layout, a history and policies for MinIO. `dynafs minio import` runs three
+times during the history, while MinIO writes, is paused or is stopped, and some runs are killed. Then the first start
+catches up. Every object, version and permission must be as in MinIO, before and after `dynafs minio remove`.
+Even seeds use the newest MinIO, odd ones the oldest.
 A refused import is counted by its reason, and goes on without what it has refused.
 
 With --admin, MinIO and dynafs run the same scripts of `mc admin` and minio-py: the fixed ones, then one for each seed.
@@ -76,8 +78,8 @@ def main() -> int:
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # stops the servers, too
     if options.admin:
-        if options.random or options.against or options.keep:
-            parser.error("--admin takes none of --random, --against and --keep")
+        if options.random or options.against or options.keep or options.unprepared:
+            parser.error("--admin takes none of --random, --against, --keep and --unprepared")
         return min(1, admin.run(options))
     if options.script or options.show:
         parser.error("--script and --show need --admin")
@@ -86,8 +88,8 @@ def main() -> int:
             return min(1, runner.run(options))
         except (Missing, UnknownRevision) as error:
             sys.exit(f"FAILED {error}")
-    if options.seed or options.against or options.keep:
-        parser.error("--seed, --against and --keep need --random")
+    if options.seed or options.against or options.keep or options.unprepared:
+        parser.error("--seed, --against, --keep and --unprepared need --random")
     failures = 0
     for name in options.only:
         with tempfile.TemporaryDirectory() as work:

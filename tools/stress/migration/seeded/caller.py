@@ -16,6 +16,7 @@ from botocore.credentials import Credentials
 TIMEOUT_S = 60
 Fields = Mapping[str, str]
 NONE: Fields = {}
+_OF_UNKNOWN_KEYS = (b"InvalidAccessKeyId", b"SignatureDoesNotMatch", b"ExpiredToken")
 
 
 class Response(NamedTuple):
@@ -75,7 +76,7 @@ class Caller:
         deadline_s = time.monotonic() + TIMEOUT_S
         while (response := self.send("GET", "")).status in (0, 503) and time.monotonic() < deadline_s:
             time.sleep(0.05)
-        return not any(code in response.body for code in (b"InvalidAccessKeyId", b"ExpiredToken"))
+        return not any(code in response.body for code in _OF_UNKNOWN_KEYS)
 
     def close(self) -> None:
         """Close the connection. The next request opens another."""

@@ -24,6 +24,7 @@ CHECKSUMS: dict[str, Callable[[bytes], bytes]] = {
     "SHA1": lambda data: hashlib.sha1(data, usedforsecurity=False).digest(),
     "SHA256": lambda data: hashlib.sha256(data).digest(),
 }
+_BYPASS = {"x-amz-bypass-governance-retention": "true"}
 
 
 class Body(NamedTuple):
@@ -127,9 +128,11 @@ class Delete:
 
     path: str
     place: int | None
+    bypasses_governance: bool = False
 
     def run(self, minio: Source) -> None:
-        minio.send("DELETE", self.path, minio.version(self.path, self.place))
+        bypass = _BYPASS if self.bypasses_governance else {}
+        minio.send("DELETE", self.path, minio.version(self.path, self.place), bypass)
 
 
 @dataclass(frozen=True)
@@ -188,14 +191,14 @@ class Retain:
     path: str
     place: int | None
     mode: str
-    years: int
+    time_s: int
 
     def run(self, minio: Source) -> None:
-        until = datetime.now(UTC) + timedelta(days=365 * self.years)
+        until = datetime.now(UTC) + timedelta(seconds=self.time_s)
         fields = f"<Mode>{self.mode}</Mode><RetainUntilDate>{until:%Y-%m-%dT%H:%M:%SZ}</RetainUntilDate>"
         document = f"<Retention>{fields if self.mode else ''}</Retention>"
         query = {"retention": "", **minio.version(self.path, self.place)}
-        minio.send("PUT", self.path, query, {"x-amz-bypass-governance-retention": "true"}, document.encode())
+        minio.send("PUT", self.path, query, _BYPASS, document.encode())
 
 
 @dataclass(frozen=True)

@@ -4,6 +4,7 @@ from random import Random
 from typing import NamedTuple
 
 from tools.stress.migration.seeded.object_steps import Body, Put
+from tools.stress.migration.seeded.passes import Pass, drawn_passes
 from tools.stress.migration.seeded.permissions import PROBED
 from tools.stress.migration.seeded.policies import BUCKETS, Policies
 from tools.stress.migration.seeded.server_steps import (
@@ -12,6 +13,7 @@ from tools.stress.migration.seeded.server_steps import (
     Decommission,
     DriveFails,
     DriveReturns,
+    Kill,
     MakeBucket,
     ReplaceDrive,
 )
@@ -52,13 +54,17 @@ _LAYOUTS = {
 
 
 class Plan(NamedTuple):
-    """What a seed stands for. is_in_place: whether the store goes into MinIO's drives, if they are few enough."""
+    """What a seed stands for. is_in_place: whether the store goes into MinIO's drives.
+
+    passes: the runs of the import during the history, by the number of the step that they precede.
+    """
 
     seed: int
     release: str
     layout: Layout
     is_in_place: bool
     history: list[Step]
+    passes: dict[int, Pass]
 
     @property
     def title(self) -> str:
@@ -80,6 +86,8 @@ def drawn_plan(seed: int) -> Plan:
     layout = rng.choices(list(_LAYOUTS), list(_LAYOUTS.values()))[0]
     is_in_place = layout.drive_count == 1 or rng.random() < 0.4
     incidents = _incidents(rng, layout)
+    added_count = sum(one.pool.drive_count for one in incidents if isinstance(one, AddPool))
+    is_in_place &= layout.drive_count + added_count <= IN_PLACE_DRIVES_MAX
     # An object with one parity shard does not survive the loss of two drives.
     has_classes = sum(isinstance(one, DriveFails | ReplaceDrive) for one in incidents) < 2
     policies = Policies(rng, has_patterns=release == "newest")
@@ -88,18 +96,24 @@ def drawn_plan(seed: int) -> Plan:
     history += [versioning("history", "Enabled"), *workload.first_steps()]
     history += [Put(path, Body(9, number), {}) for number, path in enumerate(PROBED)]
     settings = [policies.of_bucket(bucket) for bucket in BUCKETS if rng.random() < 0.7]
-    later = _merged(rng, workload.steps(rng.randint(30, 70)), policies.user_steps(), settings)
+    reversals = workload.reversals()
+    earlier = _merged(rng, workload.steps(rng.randint(15, 35)), policies.user_steps(), settings)
+    earlier = _merged(rng, earlier, *(steps for steps, _ in reversals))
+    later = _merged(rng, workload.steps(rng.randint(15, 35)), policies.later_user_steps())
+    later = _merged(rng, later, *(steps for _, steps in reversals))
+    steps = earlier + later
     if rng.random() < 0.3:
         history.append(Admin(_COMPRESS))
-        later = _merged(rng, later, [Admin("config set source compression enable=off")] * rng.randrange(2))
-    later = _merged(rng, later, incidents[:-1], [workload.kill() for _ in range(rng.choice((0, 0, 1, 2)))])
-    history += later + incidents[-1:]
+        steps = _merged(rng, steps, [Admin("config set source compression enable=off")] * rng.randrange(2))
+    steps = _merged(rng, steps, incidents[:-1], [Kill(workload.overwrites()) for _ in range(rng.choice((0, 0, 1, 2)))])
+    history += steps + incidents[-1:]
     # MinIO repairs some damage when it runs again, so half of the histories end with the last incident.
     if rng.random() < 0.5:
         history += workload.steps(rng.randint(1, 10))
     elif rng.random() < 0.3:
-        history.append(workload.kill())
-    return Plan(seed, release, layout, is_in_place, history)
+        history.append(Kill(workload.overwrites()))
+    middle = next(number for number, step in enumerate(history) if step is later[0])
+    return Plan(seed, release, layout, is_in_place, history, drawn_passes(rng, workload, middle, len(history)))
 
 
 def _incidents(rng: Random, layout: Layout) -> list[Step]:

@@ -87,6 +87,29 @@ class Policies:
             steps.append(Admin("policy create source first document", self.of_key()))
         return steps
 
+    def later_user_steps(self) -> list[Step]:
+        """Return changes to what `user_steps` has made. MinIO refuses those that do not apply."""
+        rng = self._rng
+        user, other = rng.sample(USERS, 2)
+        choices: list[list[Step]] = [
+            [AddCaller(user, secret="new-secret")],
+            [Admin(f"user remove source {other}")],
+            [Admin(f"user remove source {user}"), AddCaller(user), Admin(f"policy attach source second --user {user}")],
+            [Admin(f"user {rng.choice(('enable', 'disable'))} source {user}")],
+            [AddCaller("eve"), Admin("policy attach source first --user eve")],
+            [Admin("user svcacct remove source JOB1")],
+            [Admin("user svcacct remove source JOB2"), AddCaller("JOB2", user)],
+            [Admin("user svcacct edit source JOB1 --policy document", self.of_key())],
+            [Admin(f"policy create source {rng.choice(('first', 'second'))} document", self.of_key())],
+            [
+                *(Admin(f"policy detach source first --user {one}") for one in USERS),
+                Admin("policy remove source first"),
+            ],
+            [Admin("group remove source staff ann bob"), Admin("group remove source staff")],
+            [Admin(f"group add source staff {user}")],
+        ]
+        return [step for steps in rng.sample(choices, 3) for step in steps]
+
     def of_key(self) -> str:
         """Return the text of a policy for a user, a group or a service account."""
         return _document(self._statements([*BUCKETS, "*", "*"], (*FOLDERS, "${aws:username}/")))

@@ -1,17 +1,19 @@
 """MinIO's side of a seed: the volume that its history leaves, and MinIO's answers about that. Both are kept on disk."""
 
 import shutil
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
 import msgspec
 
 from tools.stress.migration.seeded.caller import Caller
+from tools.stress.migration.seeded.files import STORE
 from tools.stress.migration.seeded.permissions import DENY, STRANGER, permission, probes_for
 from tools.stress.migration.seeded.plan import Plan
+from tools.stress.migration.seeded.preparation import Preparation
 from tools.stress.migration.seeded.questions import Answer, Question, answer_to, questions_about
-from tools.stress.migration.seeded.server_steps import DriveFails
+from tools.stress.migration.seeded.server_steps import DriveFails, DriveStep
 from tools.stress.migration.seeded.source import Pool, Programs, Source
 from tools.stress.migration.source import ROOT_PASSWORD, ROOT_USER
 
@@ -48,19 +50,29 @@ def ask(url: str, secrets: Mapping[str, str], questions: Iterable[Question]) -> 
 
 
 class Recording:
-    """A seed's folder. `written` has the volume; MinIO and dynafs get copies, since even reads make MinIO heal it."""
+    """A seed's folder. `written` has a copy of the volume; MinIO gets copies of that, since even reads make it heal."""
 
-    def __init__(self, plan: Plan, programs: Programs, folder: Path) -> None:
-        """Run the history, unless the folder already has its record."""
+    def __init__(self, plan: Plan, programs: Programs, folder: Path, preparation: Preparation) -> None:
+        """Run the history, unless the folder already has its record and the import has no part in it."""
         self.plan = plan
         self.folder = folder
         self.volume = folder / "volume"
+        self.preparation = preparation
         self._programs = programs
+        self._original = folder / "original"
         self._file = folder / "answers.json"
         kept = msgspec.json.decode(self._file.read_bytes(), type=Record) if self._file.exists() else None
-        self.record = kept if kept and kept.plan == plan.text else self._recorded()
+        self.record = kept if kept and kept.plan == plan.text and not plan.passes else self._recorded()
 
-    def restore(self) -> None:
+    def hand_over(self) -> None:
+        """Make `volume` ready for dynafs. A prepared store needs the original, whose files it knows by their inodes."""
+        if self.plan.passes:
+            shutil.rmtree(self.volume)
+            self._original.rename(self.volume)
+        else:
+            self._restore()
+
+    def _restore(self) -> None:
         """Make `volume` what the history has left. It keeps its path, by which MinIO knows its pools."""
         shutil.rmtree(self.volume, ignore_errors=True)
         shutil.copytree(self.folder / "written", self.volume)
@@ -95,7 +107,7 @@ class Recording:
 
     @contextmanager
     def _minio(self, pools: list[Pool]) -> Iterator[Source]:
-        self.restore()
+        self._restore()
         minio = Source(self._programs, self.folder, pools, self.plan.layout.variables)
         try:
             yield minio
@@ -107,9 +119,12 @@ class Recording:
         (self.folder / "written").mkdir(parents=True)
         with self._minio([Pool("d", self.plan.layout.drive_count)]) as writer:
             self._run_history(writer)
-        self.volume.replace(self.folder / "written")
+        shutil.copytree(self.volume, self.folder / "written", ignore=shutil.ignore_patterns(STORE), dirs_exist_ok=True)
+        if self.plan.passes:
+            self.volume.rename(self._original)
         secrets = {STRANGER: "", ROOT_USER: ROOT_PASSWORD, **writer.secrets}
         with self._minio(writer.pools) as minio:
+            self.preparation.note_last_facts(minio)
             questions = questions_about(minio.root, writer.names) + probes_for(secrets, minio.root)
             answers = ask(minio.root.url, secrets, questions)
         record = Record(self.plan.text, writer.pools, secrets, [(one, [answers[one]]) for one in answers])
@@ -117,10 +132,18 @@ class Recording:
         return record
 
     def _run_history(self, minio: Source) -> None:
-        with (self.folder / "history.txt").open("w") as log:
+        with (self.folder / "history.txt").open("w") as log, ExitStack() as importing:
             print(self.plan.title, file=log)
-            for step in self.plan.history:
-                print(step, file=log, flush=True)
+            is_importing: Callable[[], bool] = bool
+            for number, step in enumerate(self.plan.history):
+                if drawn := self.plan.passes.get(number):
+                    importing.close()
+                    print(drawn, file=log, flush=True)
+                    is_importing = importing.enter_context(self.preparation.running(drawn, minio))
+                if isinstance(step, DriveStep) or not is_importing():
+                    importing.close()
+                print(f"{'meanwhile: ' * is_importing()}{step}", file=log, flush=True)
+                self.preparation.runs["steps of MinIO during a run"] += is_importing()
                 step.run(minio)
                 log.writelines(f"    refused: {one}\n" for one in minio.refusals)
                 minio.refusals.clear()

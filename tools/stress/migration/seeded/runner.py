@@ -13,7 +13,9 @@ import msgspec
 
 from tools.bench.programs import conda_program
 from tools.checkout import ROOT, checked_out
+from tools.stress.migration.seeded.commands import Dynafs
 from tools.stress.migration.seeded.plan import Plan, drawn_plan
+from tools.stress.migration.seeded.preparation import Preparation
 from tools.stress.migration.seeded.recording import Recording
 from tools.stress.migration.seeded.source import Programs
 from tools.stress.migration.seeded.trial import Outcome, Trial
@@ -31,6 +33,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add("--seed", type=int, nargs="+", metavar="N", help="run these seeds instead")
     add("--against", metavar="REV", help="run the code of this commit, or of the checkout in this folder")
     add("--keep", type=Path, metavar="FOLDER", help="keep MinIO's volumes and answers here, and resume from there")
+    add("--unprepared", action="store_true", help="import only after the history, so that --keep can reuse its volume")
 
 
 def run(options: argparse.Namespace) -> int:
@@ -42,7 +45,7 @@ def run(options: argparse.Namespace) -> int:
             code = checked_out(options.against, Path(work, "checkout"))
         outcomes = {}
         for seed in options.seed or range(options.seeds):
-            plan = drawn_plan(seed)
+            plan = drawn_plan(seed)._replace(passes={}) if options.unprepared else drawn_plan(seed)
             outcomes[seed] = outcome_of(plan, folder / str(seed), code)
             _show(plan, outcomes[seed])
             if not (options.keep or outcomes[seed].problems):
@@ -50,7 +53,8 @@ def run(options: argparse.Namespace) -> int:
     failed = [seed for seed, one in outcomes.items() if one.problems]
     _sum_up(list(outcomes.values()))
     if failed:
-        print(f"To repeat the failures: --random --keep {folder} --seed {' '.join(map(str, failed))}")
+        mode = "--random --unprepared" if options.unprepared else "--random"
+        print(f"To repeat the failures: {mode} --keep {folder} --seed {' '.join(map(str, failed))}")
     elif not options.keep:
         folder.rmdir()
     return len(failed)
@@ -58,14 +62,16 @@ def run(options: argparse.Namespace) -> int:
 
 def outcome_of(plan: Plan, folder: Path, code: Path = ROOT) -> Outcome:
     """Run a seed, unless its folder says that it has passed with the same code."""
-    passed = folder / f"passed-{_digest_of(code / 'dynafs', Path(__file__).parent)}.json"
+    passed = folder / f"passed-{len(plan.passes)}-{_digest_of(code / 'dynafs', Path(__file__).parent)}.json"
     if passed.exists():
         return msgspec.json.decode(passed.read_bytes(), type=Outcome)
     minio = oldest_minio() if plan.release == "oldest" else conda_program("minio", "minio-server")
+    programs = Programs(minio, conda_program("mc", "minio-client"))
+    preparation = Preparation(Dynafs(code, folder, is_in_place=plan.is_in_place))
     try:
-        outcome = Trial(Recording(plan, Programs(minio, conda_program("mc", "minio-client")), folder), code).run()
+        outcome = Trial(Recording(plan, programs, folder, preparation)).run()
     except (ServerEnded, TimeoutError, subprocess.TimeoutExpired) as error:
-        return Outcome([f"the seed has not run to its end: {str(error)[-1500:]}"])
+        return Outcome([*preparation.problems, f"the seed has not run to its end: {str(error)[-1500:]}"])
     (folder / "problems.txt").write_text("".join(f"{one}\n" for one in outcome.problems))
     if not outcome.problems:
         shutil.rmtree(folder / "dynafs")
@@ -94,3 +100,10 @@ def _sum_up(outcomes: Sequence[Outcome]) -> None:
     print(f"{len(passed)} of {len(outcomes)} seeds have passed, {len(refused)} of them after a refusal")
     for kind, count in Counter(kind for one in refused for kind in one.refusals).most_common():
         print(f"{count:4} {kind}")
+    _show_counts("Their imports during the histories", [one.runs for one in passed])
+    _show_counts("Changes that their prepared stores have caught up with", [one.caught_up for one in passed])
+
+
+def _show_counts(title: str, counts: Sequence[dict[str, int]]) -> None:
+    if total := sum(map(Counter, counts), Counter[str]()):
+        print(f"{title}:", *(f"{total[kind]:4} {kind}" for kind in sorted(total)), sep="\n")

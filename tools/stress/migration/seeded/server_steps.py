@@ -3,8 +3,9 @@
 import json
 import shutil
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from dataclasses import dataclass
 
 from tools.stress.migration.seeded.caller import Caller, Fields
@@ -14,7 +15,7 @@ from tools.stress.migration.source import ROOT_PASSWORD, ROOT_USER
 
 JOB_S_MAX = 60
 #: So that the versions of a bucket stay on one page.
-WRITES_BEFORE_KILL_MAX = 12
+OVERWRITES_MAX = 12
 
 
 def _wait_until(is_done: Callable[[], bool], job: str) -> None:
@@ -71,14 +72,18 @@ class Admin:
 
 @dataclass(frozen=True)
 class AddCaller:
-    """Adds a user, or with a parent a service account, which may have a policy of its own."""
+    """Adds a user, or with a parent a service account, which may have a policy of its own.
+
+    A user that exists gets the new secret.
+    """
 
     name: str
     parent: str = ""
     policy: str = ""
+    secret: str = "secret"
 
     def run(self, minio: Source) -> None:
-        secret = minio.secrets[self.name] = f"secret-of-{self.name}"
+        secret = minio.secrets[self.name] = f"{self.secret}-of-{self.name}"
         if not self.parent:
             minio.mc("admin", "user", "add", "source", self.name, secret)
             return
@@ -115,29 +120,43 @@ class Replicate:
 
 
 @dataclass(frozen=True)
-class Kill:
-    """Kills MinIO while clients overwrite some objects."""
+class Overwrites:
+    """Clients that overwrite some objects. time_s: after which they are likely to be in the middle of that."""
 
     paths: list[str]
     body: Body
-    after_s: float
+    time_s: float
 
-    def run(self, minio: Source) -> None:
+    @contextmanager
+    def running(self, minio: Source, pause_s: float = 0) -> Iterator[None]:
+        """Let them write during the block."""
         url = minio.root.url
         with ThreadPoolExecutor(len(self.paths)) as threads:
             for path in self.paths:
-                threads.submit(self._overwrite, Caller(url, ROOT_USER, ROOT_PASSWORD), path)
+                threads.submit(self._overwrite, Caller(url, ROOT_USER, ROOT_PASSWORD), path, pause_s)
                 bucket, _, key = path.partition("/")
                 minio.names.add((bucket, key, ""))
-            time.sleep(self.after_s)
-            minio.kill()
+            yield
 
-    def _overwrite(self, caller: Caller, path: str) -> None:
-        for number in range(WRITES_BEFORE_KILL_MAX):
+    def _overwrite(self, caller: Caller, path: str, pause_s: float) -> None:
+        for number in range(OVERWRITES_MAX):
             data = self.body._replace(seed=self.body.seed + number).data
             if not caller.send("PUT", path, body=data).is_ok:
                 break
+            time.sleep(pause_s)
         caller.close()
+
+
+@dataclass(frozen=True)
+class Kill:
+    """Kills MinIO while clients overwrite some objects."""
+
+    overwrites: Overwrites
+
+    def run(self, minio: Source) -> None:
+        with self.overwrites.running(minio):
+            time.sleep(self.overwrites.time_s)
+            minio.kill()
 
 
 @dataclass(frozen=True)
@@ -207,3 +226,7 @@ class Decommission:
             for drive in minio.pools.pop(0).drives:
                 shutil.rmtree(minio.volume / drive)
             minio.send("GET", "")
+
+
+#: The steps after which the import would have to be given other drives, or would find others.
+DriveStep = DriveFails | DriveReturns | ReplaceDrive | AddPool | Decommission

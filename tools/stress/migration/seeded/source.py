@@ -1,8 +1,10 @@
 """The MinIO that runs a history: its process, its drives, and the names that it has been given."""
 
+import os
+import signal
 import subprocess
-from collections.abc import Mapping
-from contextlib import ExitStack
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
@@ -79,6 +81,18 @@ class Source:
         self._started()[0].kill()
         self.stop()
 
+    @contextmanager
+    def paused(self) -> Iterator[None]:
+        """Freeze MinIO during the block."""
+        process = self._started()[0].process
+        process.send_signal(signal.SIGSTOP)
+        try:
+            # The kernel reports the stop when the last thread has left its system call.
+            os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+            yield
+        finally:
+            process.send_signal(signal.SIGCONT)
+
     def send(self, method: str, path: str, query: Fields = NONE, headers: Fields = NONE, body: bytes = b"") -> Response:
         """Send a request as the root user, and remember the names in it."""
         response = self.root.send(method, path, query, headers, body)
@@ -121,3 +135,7 @@ class Step(Protocol):
 
     def run(self, minio: Source) -> None:
         """Do it."""
+
+
+#: Steps, and later ones that undo or change their effect.
+Reversal = tuple[list[Step], list[Step]]

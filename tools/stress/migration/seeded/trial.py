@@ -3,30 +3,26 @@
 import os
 import re
 import shutil
-import subprocess
-from contextlib import AbstractContextManager, ExitStack
-from pathlib import Path
+from contextlib import ExitStack
 
 import msgspec
 
-from tests.support.ports import free_port
+from tools.stress.migration.seeded.commands import SKIP_VARIABLE
 from tools.stress.migration.seeded.comparison import Comparison, Difference
-from tools.stress.migration.seeded.files import STORE, changes, files_in, removal_problems
-from tools.stress.migration.seeded.plan import IN_PLACE_DRIVES_MAX
+from tools.stress.migration.seeded.files import SYSTEM, changes, files_in, removal_problems
 from tools.stress.migration.seeded.questions import Answer, Question
 from tools.stress.migration.seeded.recording import Recording, ask
 from tools.stress.migration.seeded.report import Report, kind_of, parse_report
-from tools.stress.migration.servers import DYNAFS, ROOT, Server, ServerEnded, dynafs_on
-
-SKIP_VARIABLE = "DYNAFS_MINIO_SKIP_REFUSED"
-COMMAND_S_MAX = 600
+from tools.stress.migration.servers import Server, ServerEnded
 
 
 class Outcome(msgspec.Struct):
-    """How a seed has ended. It has passed if there is no problem. refusals: their kinds."""
+    """How a seed has ended. It has passed if there is no problem. refusals: their kinds. See also `Preparation`."""
 
     problems: list[str] = []
     refusals: list[str] = []
+    runs: dict[str, int] = {}
+    caught_up: dict[str, int] = {}
 
 
 class Failed(Exception):
@@ -34,17 +30,13 @@ class Failed(Exception):
 
 
 class Trial:
-    """One import of a recording. code: a folder with the package `dynafs`."""
+    """The last import of a recording, and the removal."""
 
-    def __init__(self, recording: Recording, code: Path) -> None:
+    def __init__(self, recording: Recording) -> None:
         self._recording = recording
-        self._work = recording.folder / "dynafs"
-        pools = recording.record.pools
-        drives = [recording.volume / name for pool in pools for name in pool.drives]
-        self._words = [pool.word(recording.volume) for pool in pools]
-        self._is_in_place = recording.plan.is_in_place and len(drives) <= IN_PLACE_DRIVES_MAX
-        self._data = drives[0] if self._is_in_place else self._work / "store"
-        self._variables = {"PYTHONPATH": str(code), "PYTHONSAFEPATH": "1"}
+        self._preparation = recording.preparation
+        self._dynafs = recording.preparation.dynafs
+        self._pools = recording.record.pools
         self._report = Report([], [])
         self._kinds: set[str] = set()
         #: by the stage after which they were given
@@ -53,9 +45,11 @@ class Trial:
     def run(self) -> Outcome:
         """Return the outcome. Afterwards, the folder `dynafs` has the logs, and the drives as dynafs has left them."""
         recording = self._recording
-        shutil.rmtree(self._work, ignore_errors=True)
-        self._work.mkdir()
-        recording.restore()
+        preparation = self._preparation
+        if not recording.plan.passes:
+            shutil.rmtree(self._dynafs.work, ignore_errors=True)
+            self._dynafs.work.mkdir()
+        recording.hand_over()
         problems = []
         try:
             self._import_and_remove()
@@ -63,11 +57,12 @@ class Trial:
             problems = list(failure.args)
         except ServerEnded as ended:
             problems = [f"dynafs has exited with {ended.code}: {str(ended)[-1500:]}"]
-        recording.volume.rename(self._work / "volume")
+        recording.volume.rename(self._dynafs.work / "volume")
         if doubted := {one.question for found in self._differences().values() for one in found}:
             recording.ask_again(doubted)
         different = [f"{when}: {one}" for when, found in self._differences().items() for one in found]
-        return Outcome(different + problems, sorted(self._kinds))
+        problems = preparation.problems + different + problems
+        return Outcome(problems, sorted(self._kinds), dict(+preparation.runs), dict(preparation.caught_up))
 
     def _differences(self) -> dict[str, list[Difference]]:
         """Return each difference under the stage that has first shown it."""
@@ -84,67 +79,58 @@ class Trial:
         with ExitStack() as stack:
             self._ask(self._import(stack), "after the import")
             _check(changes(before, files_in(volume), "the import"))
-            done = self._command("remove", "--data", str(self._data), "--yes")
-            kept = ""
-            if done.returncode == 1:
-                _check(changes(before, files_in(volume), "a refused removal"))
-                if not self._report.refusals:
-                    kept_lines = re.findall(r"^kept: .+?: (.+)$", done.stdout, re.MULTILINE)
-                    self._kinds |= {f"the removal: {kind_of(one)}" for one in kept_lines or ["it has refused"]}
-                done = self._command("remove", "--data", str(self._data), "--yes", "--keep-skipped")
-                kept = done.stdout
-            if done.returncode:
-                raise Failed(f"the removal has exited with {done.returncode}: {done.stdout[-1500:]}")
-            _check(removal_problems(before, files_in(volume), kept, self._report.refusals))
-        with self._serving() as server:
+            self._remove()
+        with self._dynafs.serving(self._pools) as server:
             self._ask(server, "after the removal")
+
+    def _remove(self) -> None:
+        volume = self._recording.volume
+        # Otherwise the removal would wait for an idle MinIO to show itself.
+        for path in (*volume.glob(f"*/{SYSTEM}/tmp"), *volume.glob(f"*/{SYSTEM}/tmp/*")):
+            os.utime(path, (0, 0))
+        before = files_in(volume)
+        words = ("remove", "--data", str(self._dynafs.data(self._pools)), "--yes")
+        command = self._dynafs.start(*words)
+        is_refused = command.wait() == 1
+        if is_refused:
+            _check(changes(before, files_in(volume), "a refused removal"))
+            if not self._report.refusals:
+                kept_lines = re.findall(r"^kept: .+?: (.+)$", command.output, re.MULTILINE)
+                self._kinds |= {f"the removal: {kind_of(one)}" for one in kept_lines or ["it has refused"]}
+            command = self._dynafs.start(*words, "--keep-skipped")
+        if code := command.wait():
+            raise Failed(f"the removal has exited with {code}: {command.output[-1500:]}")
+        _check(removal_problems(before, files_in(volume), command.output * is_refused, self._report.refusals))
 
     def _import(self, stack: ExitStack) -> Server:
         """Import, and serve the store. After a refusal, import the rest."""
+        self._preparation.follow_pools(self._pools)
+        self._dynafs.skips_refused = False
         try:
             server = self._import_once(stack)
         except ServerEnded as ended:
             if SKIP_VARIABLE not in str(ended):
                 raise
-            self._variables[SKIP_VARIABLE] = "true"
+            self._preparation.note_output(str(ended))
+            self._dynafs.skips_refused = True
             server = self._import_once(stack)
-        report = (self._data / STORE if self._is_in_place else self._data) / "minio-import.txt"
-        self._report = parse_report(report.read_text())
+        self._preparation.note_start(server.log.read_text())
+        self._report = parse_report(self._dynafs.report(self._pools))
         self._kinds |= {kind_of(one.text) for one in self._report.refusals}
-        if bool(self._report.refusals) != (SKIP_VARIABLE in self._variables):
+        if bool(self._report.refusals) != self._dynafs.skips_refused:
             raise Failed(
                 f"the report has {len(self._report.refusals)} refusals, which the first start has contradicted"
             )
         return server
 
     def _import_once(self, stack: ExitStack) -> Server:
-        if not self._is_in_place:
-            # It would take the first free ports, as does another import at that moment. That of S3 cannot be set.
-            ports = {"NODE": free_port(also=[100]), "HTTP": free_port()}
-            addresses = {f"DYNAFS_{name}_LISTEN": f"127.0.0.1:{port}" for name, port in ports.items()}
-            done = self._command("import", *self._words, "--to", str(self._data), **addresses)
-            if done.returncode:
-                raise ServerEnded(done.returncode, done.stdout)
-        return stack.enter_context(self._serving())
-
-    def _serving(self) -> AbstractContextManager[Server]:
-        words = self._words if self._is_in_place else [str(self._data)]
-        return dynafs_on(self._work, *words, is_awaited=True, **self._variables)
-
-    def _command(self, *words: str, **variables: str) -> subprocess.CompletedProcess[str]:
-        environment = {"PATH": os.environ["PATH"], "HOME": str(self._work), "COLUMNS": "1000"}
-        done = subprocess.run(
-            [*DYNAFS, "minio", *words],
-            env=environment | ROOT | self._variables | variables,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            timeout=COMMAND_S_MAX,
-            check=False,
-        )
-        with (self._work / "commands.log").open("a") as log:
-            log.write(f"$ dynafs minio {' '.join(words)}\n{done.stdout}exit {done.returncode}\n")
-        return done
+        # The server's command line does not name the drives of a store that is elsewhere.
+        if not self._dynafs.is_in_place and self._preparation.pools != self._pools:
+            command = self._dynafs.start_import(self._pools)
+            if code := command.wait():
+                raise ServerEnded(code, command.output)
+            self._preparation.note_output(command.output)
+        return stack.enter_context(self._dynafs.serving(self._pools))
 
     def _ask(self, server: Server, when: str) -> None:
         record = self._recording.record

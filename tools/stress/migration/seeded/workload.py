@@ -18,10 +18,11 @@ from tools.stress.migration.seeded.object_steps import (
     tagging,
 )
 from tools.stress.migration.seeded.policies import BUCKETS, Policies
-from tools.stress.migration.seeded.server_steps import Configure, DropBucket, Kill, MakeBucket, Replicate
-from tools.stress.migration.seeded.source import Step
+from tools.stress.migration.seeded.server_steps import Configure, DropBucket, MakeBucket, Overwrites, Replicate
+from tools.stress.migration.seeded.source import Reversal, Step
 
 MIB = 1 << 20
+YEAR_S = 365 * 86_400
 #: Few, so that steps meet on one key. The last ones look like MinIO's own files, or lie inside another object.
 KEYS = (
     "a.txt", "b.bin", "public/c.txt", "public/d.jpg", "private/e.txt", "ann/f", "deep/er/g.txt", "ü +%&<.txt",
@@ -44,12 +45,10 @@ _HEADERS = {
 _LOCKS = (
     {"x-amz-object-lock-legal-hold": "ON"},
     {"x-amz-object-lock-mode": "GOVERNANCE", "x-amz-object-lock-retain-until-date": "2100-01-01T00:00:00Z"},
+    {"x-amz-object-lock-mode": "COMPLIANCE", "x-amz-object-lock-retain-until-date": "2100-01-01T00:00:00Z"},
 )
+_NEW_TAGS: tuple[dict[str, str], ...] = ({}, {"a": "c"})
 _TAR_DATES_S = (1_700_000_000, 1_700_000_000, 1_600_000_000)
-_DEFAULT_RETENTION = (
-    "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"
-    "<Mode>GOVERNANCE</Mode><Years>1</Years></DefaultRetention></Rule></ObjectLockConfiguration>"
-)
 _LIFECYCLE = (
     "<LifecycleConfiguration><Rule><ID>old</ID><Status>Enabled</Status><Filter><Prefix>logs/</Prefix></Filter>"
     "<Expiration><Days>30</Days></Expiration></Rule></LifecycleConfiguration>"
@@ -60,6 +59,12 @@ def versioning(bucket: str, status: str) -> Step:
     """Return the step that enables or suspends versioning."""
     document = f"<VersioningConfiguration><Status>{status}</Status></VersioningConfiguration>"
     return Configure(bucket, "versioning", document)
+
+
+def _default_retention(mode: str) -> Step:
+    rule = mode and f"<Rule><DefaultRetention><Mode>{mode}</Mode><Years>1</Years></DefaultRetention></Rule>"
+    enabled = "<ObjectLockEnabled>Enabled</ObjectLockEnabled>"
+    return Configure("vault", "object-lock", f"<ObjectLockConfiguration>{enabled}{rule}</ObjectLockConfiguration>")
 
 
 class Workload:
@@ -99,10 +104,61 @@ class Workload:
         kinds = self._rng.choices(list(self._weights), list(self._weights.values()), k=count)
         return [step for kind in kinds for step in kind()]
 
-    def kill(self) -> Step:
-        """Return a kill in the middle of some writes."""
+    def overwrites(self) -> Overwrites:
+        """Return some writes that take a while."""
         paths = sorted({self._new_path(KEYS[:8]) for _ in range(4)})
-        return Kill(paths, self._body(), round(self._rng.uniform(0.01, 0.08), 3))
+        return Overwrites(paths, self._body(), round(self._rng.uniform(0.01, 0.08), 3))
+
+    def reversals(self) -> list[Reversal]:
+        """Return what a prepared store must later undo or change. Ordinary steps seldom meet so."""
+        rng = self._rng
+        bucket = rng.choice(BUCKETS)
+        settings = {
+            "lifecycle": Configure(bucket, "lifecycle", _LIFECYCLE),
+            "tagging": Configure(bucket, "tagging", tagging({"team": "first"}).decode()),
+            "policy": self._policies.of_bucket(bucket),
+        }
+        found: list[Reversal] = [([step], [Configure(bucket, name, "")]) for name, step in settings.items()]
+        found.append(([_default_retention(rng.choice(("GOVERNANCE", "COMPLIANCE")))], [_default_retention("")]))
+        found += [self._lost_version(), self._lost_bucket(), self._remade_bucket()]
+        found += [self._changed_lock(f"vault/locked-{number}") for number in range(3)]
+        path = f"{bucket}/tagged"
+        found.append(([Put(path, self._body(), {"x-amz-tagging": "a=b"})], [Tag(path, None, rng.choice(_NEW_TAGS))]))
+        return [one for one in found if rng.random() < 0.6]
+
+    def _lost_version(self) -> Reversal:
+        path = "history/thinned"
+        versions: list[Step] = [Put(path, self._body(), {}) for _ in range(3)]
+        versions.insert(self._rng.randint(1, 3), Delete(path, None))
+        return versions, [Delete(path, self._rng.randrange(4)) for _ in range(self._rng.randint(1, 4))]
+
+    def _lost_bucket(self) -> Reversal:
+        return self._filled_bucket("lost"), [DropBucket("lost")]
+
+    def _remade_bucket(self) -> Reversal:
+        return self._filled_bucket("remade"), [DropBucket("remade"), *self._filled_bucket("remade", may_lock=True)]
+
+    def _filled_bucket(self, bucket: str, *, may_lock: bool = False) -> list[Step]:
+        """MinIO refuses to drop a bucket with Object Lock unless it is empty."""
+        rng = self._rng
+        settings = [versioning(bucket, "Enabled"), Configure(bucket, "lifecycle", _LIFECYCLE)]
+        steps = [MakeBucket(bucket, has_lock=may_lock and rng.random() < 0.3), *rng.sample(settings, rng.randrange(3))]
+        return steps + [Put(f"{bucket}/{key}", self._body(), {}) for key in rng.choices(KEYS[:3], k=3)]
+
+    def _changed_lock(self, path: str) -> Reversal:
+        rng = self._rng
+        governed, complying = (Retain(path, 0, mode, 2 * YEAR_S) for mode in ("GOVERNANCE", "COMPLIANCE"))
+        delete = Delete(path, 0, bypasses_governance=True)
+        choices: list[Reversal] = [
+            ([governed], [delete]),
+            ([governed], [Retain(path, 0, rng.choice(("", "GOVERNANCE", "COMPLIANCE")), YEAR_S)]),
+            ([complying], [Retain(path, 0, "COMPLIANCE", 3 * YEAR_S), Tag(path, 0, {"kind": "kept"})]),
+            ([complying], [Copy(path, path, 0, {"x-amz-meta-colour": "green"})]),
+            ([Retain(path, 0, "COMPLIANCE", 2)], [delete]),
+            ([Hold(path, 0, "ON")], [Hold(path, 0, "OFF"), *[delete] * rng.randrange(2)]),
+        ]
+        earlier, later = rng.choice(choices)
+        return [Put(path, self._body(), {}), *earlier], later
 
     def _new_path(self, keys: tuple[str, ...] = KEYS) -> str:
         self._written.append(f"{self._rng.choice((*BUCKETS, 'history'))}/{self._rng.choice(keys)}")
@@ -150,7 +206,7 @@ class Workload:
         return [Copy(path, path, self._place(), self._headers(path))]
 
     def _delete(self) -> list[Step]:
-        return [Delete(self._old_path(), self._place())]
+        return [Delete(self._old_path(), self._place(), bypasses_governance=self._rng.random() < 0.5)]
 
     def _delete_many(self) -> list[Step]:
         return [DeleteMany(self._rng.choice(BUCKETS), self._rng.sample(KEYS, 3))]
@@ -178,7 +234,7 @@ class Workload:
         path = self._old_path("vault/")
         if rng.random() < 0.5:
             return [Hold(path, self._place(), rng.choice(("ON", "OFF")))]
-        return [Retain(path, self._place(), rng.choice(("GOVERNANCE", "COMPLIANCE", "")), rng.randint(1, 9))]
+        return [Retain(path, self._place(), rng.choice(("GOVERNANCE", "COMPLIANCE", "")), rng.randint(1, 9) * YEAR_S)]
 
     def _switch_versioning(self) -> list[Step]:
         bucket = self._rng.choice(("history", "history", "history", "plain"))
@@ -188,7 +244,7 @@ class Workload:
         rng = self._rng
         bucket = rng.choice(BUCKETS)
         steps = (
-            Configure("vault", "object-lock", _DEFAULT_RETENTION),
+            _default_retention(rng.choice(("GOVERNANCE", "COMPLIANCE", ""))),
             Configure(bucket, "lifecycle", _LIFECYCLE),
             Configure(bucket, "tagging", tagging({"team": str(rng.randrange(99))}).decode()),
             Configure(bucket, rng.choice(("policy", "tagging", "lifecycle")), ""),
