@@ -14,12 +14,45 @@ class Fingerprint:
 
     def add(self, *values: object) -> None:
         """Add whatever JSON can encode."""
-        self._digest.update(_encoded(values))
+        self.add_term(self.term_of(*values))
+
+    def term_of(self, *values: object) -> bytes:
+        """Return what some values contribute."""
+        return _encoded(values)
+
+    def add_term(self, term: bytes) -> None:
+        """Add the result of `term_of`."""
+        self._digest.update(term)
 
     @property
     def text(self) -> str:
         """The digest so far."""
         return self._digest.hexdigest(_SIZE_BYTES)
+
+
+class SetFingerprint(Fingerprint):
+    """A digest of values in any order: the sum of their own digests."""
+
+    def __init__(self) -> None:
+        self._sum = 0
+
+    def term_of(self, *values: object) -> bytes:
+        """Return the digest of some values."""
+        return digest_of(_encoded(values))
+
+    def add_term(self, term: bytes) -> None:
+        """Add the result of `term_of`."""
+        self._sum += int.from_bytes(term)
+
+    @property
+    def text(self) -> str:
+        """The digest so far."""
+        return blake3(str(self._sum).encode()).hexdigest(_SIZE_BYTES)
+
+
+def digest_of(data: bytes) -> bytes:
+    """Return a digest that is long enough to tell billions of values apart."""
+    return blake3(data).digest(2 * _SIZE_BYTES)
 
 
 def comparable(document: bytes) -> object:

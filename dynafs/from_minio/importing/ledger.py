@@ -39,6 +39,11 @@ def released(path: str, version_id: str, modified_ns: int) -> Fact:
     return ("released", path, version_id, modified_ns)
 
 
+def packed(facts: Sequence[Fact]) -> bytes:
+    """Return facts in the form in which they are stored."""
+    return b"".join(map(_digest_of, facts))
+
+
 class Ledger:
     """Takes facts, and says whether it has one."""
 
@@ -52,9 +57,7 @@ class Ledger:
         ledger = cls()
         for store in stores:
             with suppress(OSError):
-                data = (store / LEDGER_FILE).read_bytes()
-                for start in range(0, len(data), _DIGEST_SIZE_BYTES):
-                    ledger._shelve(data[start : start + _DIGEST_SIZE_BYTES])
+                ledger.add_packed((store / LEDGER_FILE).read_bytes())
                 break
         return ledger
 
@@ -69,6 +72,11 @@ class Ledger:
     def add(self, fact: Fact) -> None:
         """Add a fact."""
         self._shelve(_digest_of(fact))
+
+    def add_packed(self, data: bytes) -> None:
+        """Add `packed` facts."""
+        for start in range(0, len(data), _DIGEST_SIZE_BYTES):
+            self._shelve(data[start : start + _DIGEST_SIZE_BYTES])
 
     def __contains__(self, fact: Fact) -> bool:
         """Return whether a fact was added."""

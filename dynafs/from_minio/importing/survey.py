@@ -9,9 +9,9 @@ from dynafs.api.sizes import human_size
 from dynafs.core.files import FileName
 from dynafs.errors import NameInvalid
 from dynafs.errors.counts import counted
-from dynafs.from_minio.importing.accounts import Accounts, Fate
+from dynafs.from_minio.importing.accounts import Accounts, Fate, Tally
 from dynafs.from_minio.importing.buckets import UNKNOWN_BUCKET, BucketPlan, plan_bucket
-from dynafs.from_minio.importing.fingerprints import Fingerprint, comparable
+from dynafs.from_minio.importing.fingerprints import Fingerprint, SetFingerprint, comparable
 from dynafs.from_minio.importing.report import ImportRefused, Report, subject_of
 from dynafs.from_minio.importing.server_plan import Root, ServerPlan
 from dynafs.from_minio.importing.versions import PlannedVersion, header_notes, plan_versions
@@ -61,12 +61,13 @@ class Survey:
     """Reads a volume's settings and users at once, and its objects during `findings`. The totals grow meanwhile.
 
     fingerprint: of the buckets and objects that clients see. A start of MinIO or a lost drive does not change it.
+        Nor does the order of the objects, unless the caller passes a plain `Fingerprint`, as for release 1.1.0.
     """
 
     def __init__(self, volume: Volume, root: Root, report: Report, fingerprint: Fingerprint | None = None) -> None:
         """Raise ImportRefused if the drives cannot be listed."""
         try:
-            self._folders = volume.folders()
+            self.folders = volume.folders()
         except Unreadable as error:
             raise _unreadable(error) from None
         self.volume = volume
@@ -74,13 +75,15 @@ class Survey:
         self._first_ids_ms: dict[str, int] = {}
         self._last_nulls_ms: dict[str, int] = {}
         self._report = report
-        self.fingerprint = fingerprint or Fingerprint()
+        self.fingerprint = fingerprint or SetFingerprint()
         self.accounts = Accounts()
         self.version_count = self.size_bytes = 0
         self._check_drives()
         self.server = ServerPlan(volume, root, report)
         self.keys = self.server.users.access_keys
-        self.buckets = {name: self._plan_bucket(name) for name, is_bucket in self._folders.items() if is_bucket}
+        self.buckets = {name: self._plan_bucket(name) for name, is_bucket in self.folders.items() if is_bucket}
+        for folder in sorted(self.folders.keys() - self.buckets.keys()):
+            report.leave_out(f"bucket {folder}", "enough sound drives lack it, so it was deleted")
 
     @property
     def summary(self) -> str:
@@ -95,11 +98,31 @@ class Survey:
 
     def findings(self) -> Iterator[Finding]:
         """Yield all that the buckets' folders have, and report what is not carried."""
-        for folder, is_bucket in self._folders.items():
-            if not is_bucket:
-                self._report.leave_out(f"bucket {folder}", "enough sound drives lack it, so it was deleted")
+        for folder in self.folders:
             for found in self.volume.contents(folder):
-                yield self._note_stray(found) if isinstance(found, Stray) else self._plan_object(found, folder)
+                tally = Tally()
+                finding = self.judge(found, folder, tally)
+                self.add(folder, tally, self._report)
+                yield finding
+        yield from self.unplaced_files()
+
+    def judge(self, found: Entry | Stray, bucket: str, tally: Tally) -> Finding:
+        """Return what becomes of an object or a file, and note it in the tally of its folder. No total changes."""
+        return _note_stray(found, tally) if isinstance(found, Stray) else self._plan_object(found, bucket, tally)
+
+    def add(self, bucket: str, tally: Tally, report: Report) -> None:
+        """Add a folder to the totals, and its lines to a report."""
+        self.fingerprint.add_term(tally.term)
+        self.accounts.add_tally(tally)
+        self.version_count += tally.version_count
+        self.size_bytes += tally.size_bytes
+        if tally.first_id_ms:
+            self._first_ids_ms[bucket] = min(self._first_ids_ms.get(bucket, tally.first_id_ms), tally.first_id_ms)
+        self._last_nulls_ms[bucket] = max(self._last_nulls_ms.get(bucket, 0), tally.last_null_ms)
+        tally.write_to(report)
+
+    def unplaced_files(self) -> Iterator[Stray]:
+        """Yield and count the files of the drives that are in no erasure set."""
         for drive in self.volume.layout.unusable:
             with suppress(OSError):
                 for file in (one for folder in bucket_folders(drive) for one in files_below(drive, folder)):
@@ -131,59 +154,67 @@ class Survey:
             self.fingerprint.add(name, [*map(comparable, documents)])
         return plan_bucket(name, settings, self._report)
 
-    def _note_stray(self, stray: Stray) -> Stray:
-        reason = (
-            "a failed write of MinIO has left this file" if stray.is_leftover else "this file is no object of MinIO"
-        )
-        self._report.leave_out(stray.path, reason)
-        self.accounts.add_stray(stray)
-        return stray
-
-    def _plan_object(self, entry: Entry, bucket: str) -> PlannedObject | Entry:
-        report = self._report
+    def _plan_object(self, entry: Entry, bucket: str, tally: Tally) -> PlannedObject | Entry:
+        tally.left_out_count = len(entry.left_out)
+        tally.file_count = len(entry.files)
         for one in entry.left_out:
-            report.leave_out(subject_of(entry.path, one.id), one.why.value)
+            tally.tell("leave_out", subject_of(entry.path, one.id), one.why.value)
         for problem in () if entry.obstacle else entry.unread.values():
-            report.leave_out(f"one drive's copy of {entry.path}", f"the other drives decide, since {problem}")
+            tally.tell("leave_out", f"one drive's copy of {entry.path}", f"the other drives decide, since {problem}")
         if not (entry.versions or entry.obstacle):
-            self.accounts.add(entry, 0)
             return entry
         if bucket not in self.buckets:
-            return self._refuse(entry, "too few drives have its bucket, but too few are sound to rule it out")
+            return _refuse(entry, "too few drives have its bucket, but too few are sound to rule it out", tally)
         versions = [(one.id, one.modified_ns, one.size_bytes, one.headers) for one in entry.versions]
-        self.fingerprint.add(entry.path.encode(errors="surrogateescape"), versions)
+        tally.term = self.fingerprint.term_of(entry.path.encode(errors="surrogateescape"), versions)
         if entry.path == f"{bucket}/{LOST_AND_FOUND}" and not (entry.files or entry.versions):
-            report.leave_out(entry.path, f"it belongs to the file system: {entry.obstacle}")
+            tally.tell("leave_out", entry.path, f"it belongs to the file system: {entry.obstacle}")
             return Entry(entry.path)
         try:
             name = FileName.parse(*entry.path.partition("/")[::2])
         except NameInvalid as error:
-            return self._refuse(entry, entry.obstacle or error.message)
+            return _refuse(entry, entry.obstacle or error.message, tally)
         if entry.obstacle:
-            return self._refuse(entry, entry.obstacle)
+            return _refuse(entry, entry.obstacle, tally)
         planned = PlannedObject(name, list(plan_versions(name, entry.versions, self.buckets[bucket])), entry)
+        tally.refused_count = planned.refused_count
         for version in planned.versions:
             if version.obstacle:
-                report.refuse(subject_of(name, version.source.id), version.obstacle)
+                tally.tell("refuse", subject_of(name, version.source.id), version.obstacle)
             else:
-                self._count(name, version.source)
-        self.accounts.add(entry, planned.refused_count)
+                _count(name, version.source, tally)
         return planned
 
-    def _refuse(self, entry: Entry, reason: str) -> Entry:
-        self._report.refuse(entry.path, reason)
-        self.accounts.add(entry, len(entry.versions))
-        return entry._replace(obstacle=reason)
 
-    def _count(self, name: FileName, source: StoredVersion) -> None:
-        for note in source.notes:
-            self._report.note(subject_of(name, source.id), note)
-        for note in header_notes(source):
-            self._report.note_once(f"bucket {name.bucket}", note, example=name.path)
-        if not source.has_digest:
-            self._report.note(str(name), "it has no checksum, so it is copied without verification")
-        self.version_count += 1
-        self.size_bytes += source.size_bytes
-        times, pick = (self._last_nulls_ms, max) if source.id == NULL_ID else (self._first_ids_ms, min)
-        time_ms = max(source.modified_ns // 1_000_000, 1)
-        times[name.bucket] = pick(times.get(name.bucket, time_ms), time_ms)
+def _note_stray(stray: Stray, tally: Tally) -> Stray:
+    if stray.is_leftover:
+        tally.tell("leave_out", stray.path, "a failed write of MinIO has left this file")
+        tally.leftover_count += stray.drive_count
+    else:
+        tally.tell("leave_out", stray.path, "this file is no object of MinIO")
+        tally.foreign_count += stray.drive_count
+    return stray
+
+
+def _refuse(entry: Entry, reason: str, tally: Tally) -> Entry:
+    tally.tell("refuse", entry.path, reason)
+    tally.refused_count = len(entry.versions)
+    tally.has_obstacle = bool(entry.obstacle)
+    return entry._replace(obstacle=reason)
+
+
+def _count(name: FileName, source: StoredVersion, tally: Tally) -> None:
+    for note in source.notes:
+        tally.tell("note", subject_of(name, source.id), note)
+    for note in header_notes(source):
+        tally.tell("note_once", f"bucket {name.bucket}", note, name.path)
+    if not source.has_digest:
+        tally.tell("note", str(name), "it has no checksum, so it is copied without verification")
+    tally.carried_count += 1
+    tally.version_count += 1
+    tally.size_bytes += source.size_bytes
+    time_ms = max(source.modified_ns // 1_000_000, 1)
+    if source.id == NULL_ID:
+        tally.last_null_ms = time_ms
+    else:
+        tally.first_id_ms = min(tally.first_id_ms or time_ms, time_ms)

@@ -9,6 +9,7 @@ count only once they match their ETag (`contents`).
     volume      opens the drives, and is what callers use
     drives      which drive is which, from format.json; `pools` says whether a whole pool is missing
     xl_tree     the objects of the layouts `xl` and `xl-single`, by `xl_folder` and `xl_versions`
+    sweep       the same, many folders at a time, and only those that have changed
     fs_tree     those of the layout `fs`
     xl_meta     one drive's versions of an object
     shards      the stored bytes, from erasure-coded shards; with `reed_solomon` and `highway_hash`

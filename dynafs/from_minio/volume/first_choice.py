@@ -38,7 +38,7 @@ class _FirstFsTree(FsTree):
 
 class _FirstXlTree(XlTree):
     def walk(self, top: str) -> Iterator[Entry]:
-        pending: list[tuple[str, list[Drive], dict[Drive, str]]] = [(top, self._drives, {})]
+        pending: list[tuple[str, list[Drive], dict[Drive, str]]] = [(top, self.drives, {})]
         while pending:
             folder = Folder(*pending.pop())
             if obstacle := self._obstacle(folder):

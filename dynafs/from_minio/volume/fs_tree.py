@@ -65,6 +65,7 @@ class _File:
     def __init__(self, path: Path | None, part_sizes: Sequence[int] = ()) -> None:
         self._path = path
         self.part_sizes = part_sizes
+        self.first_files = [str(path)] if path else []
 
     def read(self, care: Care) -> Iterator[bytes]:
         self.is_confirmed = care is Care.HASHES

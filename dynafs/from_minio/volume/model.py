@@ -45,6 +45,11 @@ class StoredBytes(Protocol):
         ...
 
     @property
+    def first_files(self) -> Sequence[str]:
+        """The full paths of the files with which a read begins."""
+        ...
+
+    @property
     def is_confirmed(self) -> bool:
         """Whether the last read has passed every check that there is besides the ETag."""
         ...

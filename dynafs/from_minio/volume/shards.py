@@ -43,6 +43,14 @@ class Shards:
         self._problem = ""
         self.is_confirmed = False
 
+    @property
+    def first_files(self) -> list[str]:
+        """The full paths of the data shards of its first part."""
+        needed = list(self._drives.values())[: self._version.data_count]
+        apart = [one for one in needed if "inline-data" not in one.version.internal]
+        first = (self._version.part_numbers or [1])[0]
+        return [f"{one.folder}/{one.version.folder_name}/part.{first}" for one in apart]
+
     def read(self, care: Care) -> Iterator[bytes]:
         """Yield the blocks. Raises Unreadable."""
         version = self._version

@@ -26,7 +26,7 @@ class Volume:
     def __init__(self, drives: Sequence[Path]) -> None:
         """Raise Unreadable if no drive is usable, or if they do not belong together."""
         try:
-            self.layout, self._tree = self._opened(layout_of(drives))
+            self.layout, self.tree = self._opened(layout_of(drives))
         except OSError as error:
             raise Unreadable(reason_of(error)) from None
 
@@ -71,7 +71,7 @@ class Volume:
 
     def contents(self, folder: str) -> Iterator[Entry | Stray]:
         """Yield the objects in a folder and its other files, always in the same order."""
-        return self._tree.walk(folder)
+        return self.tree.walk(folder)
 
     def entries(self, folder: str) -> Iterator[Entry]:
         """Yield only the objects that exist, or that may exist."""

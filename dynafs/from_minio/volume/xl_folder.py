@@ -1,7 +1,7 @@
 """What the drives have in one folder. An object is a folder with a file xl.meta."""
 
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
@@ -24,6 +24,16 @@ class Drive(NamedTuple):
     root: str
 
 
+def object_path_of(folder: str) -> str:
+    """Return BUCKET/KEY of the object that a folder would be."""
+    return folder.removesuffix(_FOLDER_MARK) + "/" if folder.endswith(_FOLDER_MARK) else folder
+
+
+def folder_of(object_path: str) -> str:
+    """Return the folder of an object."""
+    return object_path[:-1] + _FOLDER_MARK if object_path.endswith("/") else object_path
+
+
 class Folder:
     """A folder on the drives that have it.
 
@@ -33,7 +43,14 @@ class Folder:
     subfolders, files: for each name, the drives that have it.
     """
 
-    def __init__(self, path: str, drives: Iterable[Drive], unlisted: Mapping[Drive, str]) -> None:
+    def __init__(
+        self,
+        path: str,
+        drives: Iterable[Drive],
+        unlisted: Mapping[Drive, str],
+        divert: Callable[[os.DirEntry[str]], None] | None = None,
+    ) -> None:
+        """Read it. divert: takes the subfolders in place of `subfolders`, since there may be millions."""
         self.path = path
         self.metas: dict[Drive, Meta] = {}
         self.unlisted = dict(unlisted)
@@ -42,7 +59,7 @@ class Folder:
         self.files: dict[str, list[Drive]] = {}
         for drive in drives:
             try:
-                self._list(drive)
+                self._list(drive, divert)
             except (FileNotFoundError, NotADirectoryError):
                 continue
             except OSError as error:
@@ -54,7 +71,7 @@ class Folder:
     @property
     def object_path(self) -> str:
         """BUCKET/KEY of the object that it would be."""
-        return self.path.removesuffix(_FOLDER_MARK) + "/" * self.path.endswith(_FOLDER_MARK)
+        return object_path_of(self.path)
 
     @property
     def part_folders(self) -> set[str]:
@@ -68,10 +85,13 @@ class Folder:
         """Read a subfolder."""
         return Folder(f"{self.path}/{name}", self.subfolders[name], self.unlisted)
 
-    def _list(self, drive: Drive) -> None:
+    def _list(self, drive: Drive, divert: Callable[[os.DirEntry[str]], None] | None) -> None:
         with os.scandir(f"{drive.root}/{self.path}") as entries:
             for entry in entries:
-                (self.subfolders if entry.is_dir() else self.files).setdefault(entry.name, []).append(drive)
+                if divert and entry.is_dir():
+                    divert(entry)
+                else:
+                    (self.subfolders if entry.is_dir() else self.files).setdefault(entry.name, []).append(drive)
 
     def _read_meta(self, drive: Drive, path: str) -> None:
         try:

@@ -32,7 +32,7 @@ class XlTree:
             Witnesses(len(one), {place for place, root in enumerate(one) if root is None or root in healing})
             for one in sets
         ]
-        self._drives = [
+        self.drives = [
             Drive(number, place, str(root))
             for number, one in enumerate(sets)
             for place, root in enumerate(one)
@@ -41,17 +41,21 @@ class XlTree:
 
     def walk(self, top: str) -> Iterator[Entry | Stray]:
         """Yield the object at a path and all below it, always in the same order."""
-        pending = [iter([Folder(top, self._drives, {})])]
+        pending = [iter([Folder(top, self.drives, {})])]
         while pending:
             if (folder := next(pending[-1], None)) is None:
                 pending.pop()
                 continue
-            of_parts = {name: folder.child(name) for name in _part_folders(folder)}
-            problems = _problems_of(folder)
-            if folder.metas or problems:
-                yield self._entry(folder, problems, _take_files(folder, of_parts))
-            yield from _strays_in(folder)
+            found, of_parts = self.findings_in(folder)
+            yield from found
             pending.append(_children(folder, of_parts))
+
+    def findings_in(self, folder: Folder) -> tuple[list[Entry | Stray], dict[str, Folder]]:
+        """Return a folder's object and its other files, and by name the folders of its parts, without those parts."""
+        of_parts = {name: folder.child(name) for name in _part_folders(folder)}
+        problems = _problems_of(folder)
+        entries = [self._entry(folder, problems, _take_files(folder, of_parts))] if folder.metas or problems else []
+        return [*entries, *_strays_in(folder)], of_parts
 
     def _entry(self, folder: Folder, problems: Mapping[Drive, str], files: list[str]) -> Entry:
         sets = list(self._sets)
