@@ -86,7 +86,7 @@ class Report:
         details = [
             *self.refusals,
             *([f"and {more} more; {listing} lists all"] if more else []),
-            f"MinIO's files are unchanged. Repair that with MinIO, or copy from a running MinIO ({_GUIDE}).",
+            f"MinIO's files are unchanged. The way on depends on the cause: see {_GUIDE}.",
             f"To import the rest, start again with {SKIP_VARIABLE}=true.",
         ]
         raise ImportRefused(f"{counted(self.refused_count, 'item')} of MinIO's volume cannot be imported:", details)

@@ -81,7 +81,8 @@ def spec_of(archive: Archive, root_user: str, report: Report) -> Spec:
     for name, reason in wanted.skipped.items():
         holder = archive.accounts.get(name)
         if holder and holder.parent not in (*archive.users, root_user or DEFAULT_ROOT):
-            report.refuse(f"key {name}", f"its parent {holder.parent} is neither a user nor MINIO_ROOT_USER")
+            advice = "if that is MinIO's root, set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD as they were for MinIO"
+            report.refuse(f"key {name}", f"its parent {holder.parent} is neither a user nor MINIO_ROOT_USER; {advice}")
         elif name == root_key:
             report.refuse(f"key {name}", "the administrator has this id; set MINIO_ROOT_USER to another")
         else:

@@ -282,7 +282,9 @@ def test_service_account_keeps_the_policy_in_its_token(volume):
     token = "e30." + base64.urlsafe_b64encode(json.dumps(claims).encode()).decode().rstrip("=") + ".signature"
     credentials = {"secretKey": "job-secret", "parentUser": ROOT["MINIO_ROOT_USER"], "sessionToken": token}
     volume.write_json("config/iam/service-accounts/JOB/identity.json", {"credentials": credentials})
-    assert "its parent minio-root is neither" in refusal(volume, MINIO_ROOT_USER="another")
+    text = refusal(volume, MINIO_ROOT_USER="another")
+    assert "its parent minio-root is neither" in text
+    assert ("set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD" in text, "Repair" in text) == (True, False)
     with running(volume) as server:
         job = client(server.url, "JOB", "job-secret")
         assert job.get_object(Bucket="docs", Key="a.txt")["Body"].read() == b"first"
@@ -295,9 +297,12 @@ def test_dry_run_reports_and_writes_nothing(volume):
     assert code == 0
     for words in ("2 buckets, 3 versions of 2.9 MiB, 1 access key", "the import needs 2.9 MiB", "key minioadmin"):
         assert words in text
+    assert "reads no contents" in text
     volume.put("docs/new\nline", b"sealed", meta=ENCRYPTED)
     code, text = command("minio", "import", volume.drive, "--dry-run")
     assert (code, "not imported: docs/new\\nline: it is encrypted" in text) == (1, True)
+    (volume.drive / ".minio.sys/format.json").write_text("damaged")
+    assert command("minio", "import", volume.drive, "--dry-run")[0] == 1
     assert not (volume.drive / ".dynafs").exists()
 
 

@@ -62,13 +62,14 @@ def import_volume(
         found, volume = translate_import(drives, to or [], os.environ)
         if dry_run:
             report = Report(out.say)
-            survey = Survey(open_volume(volume.drives), root_in(found), report)
-            for _ in survey.findings():
-                pass
-            for line in survey.accounts.lines():
-                report.say(line)
-            report.say(f"the volume has {survey.summary}; {volume.room(found).describe(survey)}")
             with _exiting_on_errors(EXIT_REFUSED):
+                survey = Survey(open_volume(volume.drives), root_in(found), report)
+                for _ in survey.findings():
+                    pass
+                for line in survey.accounts.lines():
+                    report.say(line)
+                report.say(f"the volume has {survey.summary}; {volume.room(found).describe(survey)}")
+                report.say("a dry run reads no contents, so the import may still find damaged objects")
                 report.check("the report above")
                 volume.room(found).check(survey)
             return
