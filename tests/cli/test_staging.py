@@ -32,6 +32,7 @@ IMPOSSIBLE = [
     (["join", "n4", "--weight", "0"], 2, "Invalid value for '--weight'"),
     (["weight", "n1", "heavy"], 2, "Invalid value for 'weight'"),
     (["copies", "2"], 1, "the number of replicas is 3 and cannot be lowered"),
+    (["copies", "1"], 1, "`dynafs mirror`"),
     (["copies", "3"], 1, "the number of replicas is 3 already"),
     (["copies", "5"], 1, "5 replicas need 5 nodes; stage 2 more nodes to join first"),
     (["copies", "256"], 1, "at most 255 replicas"),

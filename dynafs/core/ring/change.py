@@ -113,7 +113,8 @@ def copies_after(n: int, changes: Iterable[Change]) -> int:
             raise ChangeRefused(
                 str(change),
                 f"the number of replicas is {n} and cannot be lowered: a ring with fewer of them consults fewer nodes, "
-                "and could miss a version that only a fallback holds",
+                "and could miss a version that only a fallback holds; for fewer replicas, make a new store and copy "
+                "the buckets with `dynafs mirror`",
             )
         if change.copies > COPIES_MAX:
             raise ChangeRefused(str(change), f"a ring keeps at most {COPIES_MAX} replicas")
