@@ -9,6 +9,7 @@ from dynafs.cluster.jobs.job import JobRegistry
 from dynafs.cluster.membership import Gossip
 from dynafs.cluster.membership.cluster import Cluster
 from dynafs.cluster.membership.gossip import GossipMember, NodeInfo
+from dynafs.core.ring.change import Change
 from dynafs.core.ring.history import Past
 
 #: Connected nodes remembered.
@@ -70,6 +71,16 @@ class Newcomers:
     def running(self) -> list[str]:
         """Return the nodes outside the ring that gossip still lists. They serve clients, but no member calls them."""
         return [node for node in self.waiting if self.kin(node)]
+
+    def warnings(self, changes: Sequence[Change]) -> list[str]:
+        """Return a warning for each newcomer of a plan that has shown itself, but that this node cannot reach."""
+        waiting = self.waiting
+        return [
+            f"{one.newcomer} does not answer at {one.address or 'its address'}, so the commit would fail; if it runs, "
+            "open that port, or run `dynafs ring clear` and restart it with --advertise HOST"
+            for one in changes
+            if one.newcomer in waiting and not self._cluster.is_up(one.newcomer)
+        ]
 
     async def reach(self, addresses: Mapping[str, str], within_s: float) -> None:
         """Connect to {node: HOST:PORT or empty} outside the ring, which members otherwise do only for staged ones."""

@@ -34,7 +34,7 @@ def plan_report(
     """Return a report of what the staged changes would involve.
 
     reports: the reports of the nodes that are in the ring before or after the plan.
-    losses: warnings about data that only a dead member may have.
+    losses: warnings about data that only a dead member may have, and about newcomers that do not answer.
     """
     nodes = _planned_nodes(plan, size)
     coding = planned_code(plan, reports) if plan.after.holders else None

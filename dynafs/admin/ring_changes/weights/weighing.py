@@ -38,13 +38,15 @@ class Weigher:
 
         must_answer: raise NodesApart for one that is not reached. Otherwise a node can be staged before it runs.
         """
-        unweighed = [one for one in changes if one.newcomer and one.weight is None]
+        joining = [one for one in changes if one.newcomer]
+        # Also those that have a weight, since the plan names each that does not answer.
+        expected = [one for one in joining if must_answer or self._is_running(one.newcomer)]
+        await self._newcomers.reach({one.newcomer: one.address for one in expected}, CONNECT_MAX_S)
+        unweighed = [one for one in joining if one.weight is None]
         if not unweighed:
             return list(changes)
         members = _staged_members(state)
         by_name = {one.node: one for one in (*members, *changed(state.newest.members, (*state.staged, *changes)))}
-        expected = [one for one in unweighed if must_answer or self._is_running(one.newcomer)]
-        await self._newcomers.reach({one.newcomer: one.address for one in expected}, CONNECT_MAX_S)
         gaps = [f"{one.newcomer} does not answer" for one in unweighed if not self._cluster.is_up(one.newcomer)]
         if must_answer and gaps:
             raise NodesApart("; ".join(gaps), gaps=gaps)

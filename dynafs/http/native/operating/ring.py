@@ -198,4 +198,5 @@ class RingRoutes:
             reports |= await services.surveyor.ask(among=newcomers)
         size = partition_size(state.ring, reports, needs_forms=needs_forms)
         losses = await loss_warnings(plan, services.cluster, services.policies)
+        losses += services.newcomers.warnings(plan.changes)
         return plan_report(state, plan, reports, seen_by=self._me, w=w, size=size, quorums=quorums, losses=losses)
