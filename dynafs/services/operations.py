@@ -246,6 +246,7 @@ class OperationServices(PlacementServices):
             *import_problems(self.status),
             *map(duplicate_problem, self._dependencies.duplicates()),
             *self.own_problems(),
+            *self.local_nodes.problems(),
             *self._past_losses.problems(),
             *self._losses.problems(),
             *self.backlogs.problems(),

@@ -4,6 +4,8 @@ The list comes from the machine's supervisor. Gossip would not do, since any nod
 
 A new machine raises its copies in the change that adds its disks. Until that has ended, its nodes hold back every
 request that could store something or change the ring, and no other machine can join.
+
+An imported store has one replica because MinIO had one drive, and not by choice. Its new disks wait for the operator.
 """
 
 import asyncio
@@ -17,13 +19,16 @@ from dynafs.admin.joining.node_trust import NodeTrust
 from dynafs.admin.ring_changes.staging import RingChanges
 from dynafs.admin.ring_changes.weights.replaced_disks import ReplacedDisks
 from dynafs.admin.survey.node_health import Directory
+from dynafs.api.operating.status import Problem
 from dynafs.cluster.membership.cluster import Cluster
 from dynafs.cluster.membership.ring_consensus import RingConsensus
 from dynafs.cluster.membership.self_status import SelfStatus
 from dynafs.core.ring.change import Change
 from dynafs.core.ring.machines import machine_in
+from dynafs.core.ring.ring import disk_count
 from dynafs.core.ring.transition import RingState, Step
 from dynafs.errors import Overloaded, RingError
+from dynafs.errors.names import name_list
 from dynafs.local.observe.events import get_logger
 from dynafs.local.ports import Store
 
@@ -48,6 +53,7 @@ class LocalNode(msgspec.Struct, frozen=True):
     is_awaited: it has neither crashed nor lost its disk.
     is_listening: it has opened its directory and its ports.
     cure: what to do about the problem, if that is an obstacle and not a failure of the disk.
+    may_spread: it may enter a ring of one replica by itself, even if it is on a further disk.
     """
 
     node: str
@@ -61,6 +67,7 @@ class LocalNode(msgspec.Struct, frozen=True):
     is_awaited: bool = False
     is_listening: bool = False
     cure: str = ""
+    may_spread: bool = True
 
 
 class LocalNodes:
@@ -83,6 +90,7 @@ class LocalNodes:
         self._trust = trust
         #: as the supervisor last told
         self._told: Sequence[LocalNode] = ()
+        self._logged: list[Problem] = []
 
     @property
     def directories(self) -> dict[str, Directory]:
@@ -94,7 +102,35 @@ class LocalNodes:
         }
 
     def _is_starting(self, one: LocalNode) -> bool:
-        return one.is_awaited and (not one.is_listening or self._is_new(one.node))
+        return one.is_awaited and (not one.is_listening or self._joins_by_itself(one))
+
+    def _joins_by_itself(self, one: LocalNode) -> bool:
+        return self._is_new(one.node) and not self._adds_risk(one)
+
+    def _adds_risk(self, one: LocalNode) -> bool:
+        ring = self._consensus.state.newest
+        if one.may_spread or ring.n > 1 or self.is_founding:
+            return False
+        machine = self._status.location.machine
+        return all((member.machine, member.disk) != (machine, one.disk) for member in ring.members)
+
+    def problems(self) -> list[Problem]:
+        """Return a warning with the operator's choices, if new disks wait for one."""
+        state = self._consensus.state
+        staged = {change.newcomer for change in state.staged}
+        new = [one for one in self._told if one.can_join and self._is_new(one.node) and one.node not in staged]
+        if not (waiting := list(filter(self._adds_risk, new))) or not self._cluster.is_member:
+            return []
+        machine = self._status.location.machine
+        count = min(disk_count(state.newest.members) + len({one.disk for one in waiting}), 3)
+        paths = name_list({one.path for one in waiting})
+        text = f"new disks of {machine} wait ({paths}): with one replica, the loss of any disk would lose objects"
+        action = (
+            f"to keep {count} replicas, run `dynafs ring stage join {machine}`, `dynafs ring stage copies {count}`, "
+            "then `dynafs ring commit`; to spread the one replica over all disks instead, restart with --copies 1 "
+            "or DYNAFS_COPIES=1"
+        )
+        return [Problem("warning", text, action)]
 
     def _is_new(self, node: str) -> bool:
         # A node stays pinned when an operator removes it or cancels its join, and must not return by itself.
@@ -168,8 +204,12 @@ class LocalNodes:
         joins = [
             Change("join", one.node, "", None, me.zone, one.address, one.key, machine=me.machine, disk=one.disk)
             for one in local_nodes
-            if one.can_join and self._is_new(one.node)
+            if one.can_join and self._joins_by_itself(one)
         ]
+        if (problems := self.problems()) != self._logged:
+            self._logged = problems
+            for problem in problems:
+                log.warning("machine.disks_waiting", reason=problem.text, next=problem.action)
         if not self.is_founding:
             await self._join(joins)
         elif any(one.can_join for one in local_nodes):

@@ -1,7 +1,6 @@
 """`dynafs serve`: a machine in the foreground."""
 
 import os
-from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
@@ -12,7 +11,6 @@ from dynafs.launch.errors import LaunchFailed, message_with_advice
 from dynafs.launch.imported import GivenDirectories, resuming_import
 from dynafs.launch.machine.copies import survival_of
 from dynafs.launch.machine.directories import Directories, is_machine
-from dynafs.launch.machine.disks import DiskCalls
 from dynafs.launch.machine.supervisor import Supervisor
 from dynafs.launch.memory import warn_of_memory_limit
 from dynafs.launch.options import Launch
@@ -27,16 +25,17 @@ def run_nodes(launch: Launch, given: GivenDirectories, nodes_per_disk: int, gree
     """Run a machine or a single node until it is stopped. Raises LaunchFailed."""
     with resuming_import(given):
         if is_machine(given.stores, nodes_per_disk):
-            run_machine(launch, given.stores, nodes_per_disk, given.calls, greet)
+            run_machine(launch, given, nodes_per_disk, greet)
         else:
             run_launch(launch, greet)
 
 
-def run_machine(launch: Launch, paths: Sequence[Path], nodes_per_disk: int, calls: DiskCalls, greet: Greet) -> None:
+def run_machine(launch: Launch, given: GivenDirectories, nodes_per_disk: int, greet: Greet) -> None:
     """Run the nodes until the machine is stopped. Raise LaunchFailed if its options or settings are wrong."""
     os.umask(0o077)
     try:
-        directories = Directories(launch, paths, nodes_per_disk, calls)
+        directories = Directories(launch, given.stores, nodes_per_disk, given.calls)
+        may_spread = not given.imported or 1 in (launch.copies, launch.given().cluster.n)
         directories.check_unused()
         # Another cluster's nodes would share the ports without any error.
         if taken := taken_ports(directories.settings, with_shared=True):
@@ -52,7 +51,7 @@ def run_machine(launch: Launch, paths: Sequence[Path], nodes_per_disk: int, call
     for warning in directories.warnings:
         get_logger().warning("node.option_ignored", reason=warning)
     warn_of_memory_limit(directories.settings, directories.node_count)
-    Supervisor(directories, partial(_welcome, directories, greet)).run()
+    Supervisor(directories, partial(_welcome, directories, greet), may_spread=may_spread).run()
 
 
 def _welcome(directories: Directories, greet: Greet, is_member: bool) -> None:  # noqa: FBT001  a callback

@@ -34,13 +34,15 @@ STOP_MARGIN_S = 30.0
 class Supervisor:
     """Starts every node that can run, again and again, until SIGTERM or SIGINT."""
 
-    def __init__(self, directories: Directories, on_started: Callable[[bool], None]) -> None:
+    def __init__(self, directories: Directories, on_started: Callable[[bool], None], *, may_spread: bool) -> None:
         """Prepare to supervise the nodes of these directories.
 
         on_started: called once, when the nodes listen. Its argument says whether any of them is a member of the ring.
+        may_spread: see `LocalNode`.
         """
         self._directories = directories
         self._on_started = on_started
+        self._may_spread = may_spread
         timeouts = directories.settings.timeouts
         self._stop_s = timeouts.drain_s + timeouts.shutdown_s + STOP_MARGIN_S
         self._stock = Stock({}, {}, is_complete=False)
@@ -143,6 +145,7 @@ class Supervisor:
                 can_join=is_settled and one.is_listening,
                 is_awaited=one in awaited,
                 is_listening=one.is_listening,
+                may_spread=self._may_spread,
             )
             for one in running
         ]

@@ -25,6 +25,7 @@ IN_STATUS = {
     "http.failed": "fails to",
     "job.failed": "fails on",
     "machine.disk_unusable": "mount the disk of",
+    "machine.disks_waiting": "the loss of any disk would lose objects",
     "machine.growth_delayed": "bring the new disks of its machine into the ring",
     "machine.node_exited": "does not run",
     "node.data_kept": "review the old data that",

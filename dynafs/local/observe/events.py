@@ -29,6 +29,7 @@ CATALOGUE = {
     "machine.waiting": "no node of the machine is in the ring; `next` has the commands that add them",
     "machine.growing": "a ring change has begun that adds new nodes of this machine",
     "machine.growth_delayed": "new nodes of this machine cannot enter the ring yet; it is retried",
+    "machine.disks_waiting": "new disks would spread the only replica of an imported store; `next` has the choices",
     "machine.disk_unusable": "a directory is missing, empty or failing; its nodes start once it is back",
     "machine.node_exited": "the process of a node has ended; it is started again after `retry_s`",
     "machine.stopped": "the supervisor has stopped its nodes",
