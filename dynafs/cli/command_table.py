@@ -8,12 +8,16 @@ import sys
 from collections.abc import Iterator, Mapping
 from functools import partial
 from importlib.util import find_spec
+from pathlib import Path
 from typing import Any, NamedTuple, NoReturn
 
 import typer
 from typer.core import TyperGroup
 
 from dynafs.cli.output import EXIT_USAGE, fail
+
+#: The end of a help text. The first line keeps the path from being wrapped.
+MANUAL = f"\b\nThe manual: {Path(__file__).parents[1] / 'docs/README.md'}"
 
 
 class Entry(NamedTuple):

@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from dynafs.cli.command_table import LISTS_ALL, TableGroup
+from dynafs.cli.command_table import LISTS_ALL, MANUAL, TableGroup
 from dynafs.cli.ending import run_command
 from dynafs.cli.options import (
     DEFAULT_URL,
@@ -28,6 +28,7 @@ app = typer.Typer(
     rich_markup_mode=None,
     context_settings={"help_option_names": ["--help", "-h"]},
     help="A replicated object store. Exit codes: 0 done, 1 not found or refused, 2 wrong usage, unreachable or unsafe.",
+    epilog=MANUAL,
 )
 
 

@@ -23,6 +23,8 @@ REPLACEMENTS = {
 }
 #: Internal: how `dynafs minio server` tells its nodes of a volume that their data misses.
 UNUSED_VOLUME_VARIABLE = "_DYNAFS_UNUSED_VOLUME"
+#: Internal: its default port for peers. A whole address on loopback would keep a node that joins from opening it.
+PEER_PORT_VARIABLE = "_DYNAFS_PEER_PORT"
 
 
 def minio_warnings(environment: Mapping[str, str]) -> list[str]:

@@ -31,7 +31,7 @@ from dynafs.core.wire.join import JoinToken
 from dynafs.errors import ConfigError, DynafsError
 from dynafs.launch.chosen_host import OwnHost, host_in, own_host
 from dynafs.launch.enrollment import Enrollment, host_towards
-from dynafs.launch.habits import folder_warnings, minio_warnings
+from dynafs.launch.habits import PEER_PORT_VARIABLE, folder_warnings, minio_warnings
 from dynafs.launch.kept_login import check_login
 from dynafs.launch.managed import ACCESS_KEY_FILE, HOST_FILE, KEPT_FILE, SECRET_FILE, TOKEN_FILE, ManagedDirectory
 from dynafs.launch.memory import with_fitting_cache
@@ -268,7 +268,8 @@ class Launch(msgspec.Struct, frozen=True):
             problems.add("node.data_dir", f"is {draft.node.data_dir}, but --data is {managed.data}")
         first = seat.roster.name_of(1) if seat else name
         listed = next((member.address for member in draft.cluster.members if member.node == first), "")
-        peers = draft.node.listen or listed or joined(LOOPBACK, PEER_PORT + offset)
+        peer_port = int(os.environ.get(PEER_PORT_VARIABLE) or PEER_PORT + offset)
+        peers = draft.node.listen or listed or joined(LOOPBACK, peer_port)
         # Only the host is remembered, so that the port can still change.
         advertised = kept["node"].get("advertise", "")
         defaults = {

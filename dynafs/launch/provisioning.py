@@ -24,7 +24,7 @@ from dynafs.core.access import ANONYMOUS_ID, AccessKey, Credential, check_key_id
 from dynafs.core.access.key import FIRST_KEY_ID, FIRST_KEY_NAME, weak_secret_warning
 from dynafs.core.files.name import check_bucket
 from dynafs.errors import BucketClosing, DynafsError, NotFound, OutcomeUnknown, Overloaded, QuorumError
-from dynafs.launch.managed import ACCESS_KEY_FILE, PROVISIONED_FILE, ManagedDirectory
+from dynafs.launch.managed import ACCESS_KEY_FILE, JOIN_FILE, PROVISIONED_FILE, ManagedDirectory
 from dynafs.local.observe.events import get_logger
 from dynafs.objects.gateway.authorization import ROOT_KEY
 from dynafs.services import Services
@@ -35,6 +35,8 @@ ID_VARIABLE = "DYNAFS_ACCESS_KEY_ID"
 SECRET_VARIABLE = "DYNAFS_SECRET_ACCESS_KEY"  # noqa: S105
 BUCKETS_VARIABLE = "DYNAFS_BUCKETS"
 MODE_VARIABLE = "DYNAFS_PROVISION"
+#: Internal: `dynafs minio server` leaves the administrator to the machine that has founded the cluster.
+FOUNDER_VARIABLE = "_DYNAFS_FOUNDER_SETS_KEY"
 ONCE = "once"
 ALWAYS = "always"
 RETRY_S = 0.2
@@ -50,12 +52,14 @@ class Provisions(NamedTuple):
     """The access key and buckets that the environment asks for.
 
     generated: the generated key that is stored in the directory, whether or not it is asked for.
+    foreign: the key of the variables on a machine that must not set it. It is only compared with the cluster's.
     """
 
     key: Credential | None
     buckets: list[str]
     is_always: bool = False
     generated: Credential | None = None
+    foreign: Credential | None = None
 
     @property
     def is_declared(self) -> bool:
@@ -101,6 +105,9 @@ def provisions_of(managed: ManagedDirectory, environment: Mapping[str, str]) -> 
     path = managed.path / ACCESS_KEY_FILE
     wanted = Provisions.of(environment, problems)
     problems.raise_if_any()
+    if FOUNDER_VARIABLE in environment and exists(managed.path / JOIN_FILE):
+        # A mistyped or outdated password on any one machine would lock all clients out.
+        return wanted._replace(key=None, foreign=wanted.key)
     if not exists(path):
         return wanted
     key_id, _, secret = path.read_text(errors="replace").strip().partition(".")
@@ -290,6 +297,11 @@ def _earlier_ids(managed: ManagedDirectory, present: Credential) -> list[str]:
 
 async def _review(services: Services, managed: ManagedDirectory, wanted: Provisions) -> None:
     """Tell the log and the status where the keys differ from the variables, which people take for the truth."""
+    if (foreign := wanted.foreign) is not None:
+        known = await services.access_keys.find(foreign.key_id)
+        if known is None or known.secret != foreign.secret:
+            reason = f"this machine's key {foreign.key_id} is ignored: the first machine sets the administrator"
+            log.warning("node.not_provisioned", reason=reason)
     if (present := wanted.key) is None:
         return
     former = []

@@ -3,6 +3,7 @@
 import re
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 import typer
@@ -87,6 +88,12 @@ def test_help_all_lists_every_command_under_a_task():
     tasks = text[text.index("\nFirst steps:\n") :]
     assert re.findall(r"^  (\S+)", tasks, re.MULTILINE) == list(typer.main.get_command(app).commands)
     assert "\nBuckets:\n  mb " in tasks
+
+
+@pytest.mark.parametrize("words", ["", "minio", "minio server", "minio import"])
+def test_help_says_where_the_manual_is(words):
+    text = CliRunner().invoke(app, [*words.split(), "--help"]).stdout
+    assert "from-minio.md" in Path(text.partition("The manual: ")[2].strip()).read_text()
 
 
 def test_help_begins_with_what_is_needed_first():

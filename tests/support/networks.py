@@ -50,6 +50,7 @@ class Machine(Namespaces):
         self.name, self.data, self.source = name, folder / name, ROOT
         self._hosts, self._log = folder / f"{name}.hosts", folder / f"{name}.log"
         self._process = None
+        self.variables = {}
         self.resolve({})
         (lookup := folder / "nsswitch.conf").write_text("hosts: files\n")
         switch.shell(f"ip link add port-{name} master switch up type veth peer name eth0 netns {self.pid}")
@@ -70,15 +71,19 @@ class Machine(Namespaces):
 
     async def _spawn(self, *arguments, stream):
         assert FORK_SERVER.can_fork(self.source, {**os.environ, "PYTHONPATH": str(self.source)})
-        variables = {VARIABLE: str(self.pid)}
+        variables = self.variables | {VARIABLE: str(self.pid)}
         return await start_command(*arguments, stdout=stream, stderr=stream, variables=variables, source=self.source)
 
     async def start(self, *options):
         """Start the node, and wait until it listens for clients."""
         arguments = ["serve", "--data", self.data, "--name", self.name, *(f"--set={one}" for one in QUICK), *options]
+        await self.launch(*arguments, event="node.started")
+
+    async def launch(self, *arguments, event):
+        """Start a server, and wait until it logs an event."""
         with self._log.open("w") as log:
             self._process = await self._spawn(*arguments, stream=log)
-        await until(lambda: "node.started" in self.log or self._process.returncode is not None)
+        await until(lambda: event in self.log or self._process.returncode is not None)
         assert self._process.returncode is None, self.log
 
     async def kill(self):

@@ -32,6 +32,7 @@ def join_token(
         out.say(issued.token)
         where = f"To start {replace} on its new, empty disk" if replace else "On the new machine"
         err.say(f"Valid for one machine and {expires}. {where}: dynafs serve --data DIRECTORY --join TOKEN")
+        err.say("If `dynafs minio server` runs this store: dynafs minio server DIRECTORY --join TOKEN")
         if is_loopback(issued.address):
             err.warn(
                 f"only this machine can reach {issued.address}; to add another one, restart the node with "

@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from dynafs import __version__
+from dynafs.cli.command_table import MANUAL
 from dynafs.cli.minio.server.serving import serve_translated
 from dynafs.cli.minio.server.volume_commands import import_volume, remove_volume
 from dynafs.cli.options import directory_path, is_given
@@ -15,7 +16,7 @@ from dynafs.cli.terminal import err
 from dynafs.errors import ConfigError, DynafsError
 from dynafs.system import loading_modules
 
-minio_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None)
+minio_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, epilog=MANUAL)
 
 CertificatesOption = Annotated[
     Path | None,
@@ -45,7 +46,7 @@ def minio(
     """Accept MinIO's global options before its command, too."""
 
 
-@minio_app.command("server")
+@minio_app.command("server", epilog=MANUAL)
 def server(
     context: typer.Context,
     drives: Annotated[
@@ -60,6 +61,16 @@ def server(
     config_dir: ConfigOption = None,
     as_json: JsonLogOption = False,
     idle: IdleOption = False,
+    advertise: Annotated[
+        str, typer.Option("--advertise", metavar="HOST", help="Where other machines reach this one; remembered.")
+    ] = "",
+    join: Annotated[
+        str, typer.Option("--join", metavar="TOKEN", help="Join the cluster of this token (dynafs join-token).")
+    ] = "",
+    name: Annotated[str, typer.Option("--name", metavar="NAME", help="Of a new machine. Default: the host name.")] = "",
+    copies: Annotated[
+        str, typer.Option("--copies", metavar="N", help="Replicas of a new store. Default: one per disk, up to 3.")
+    ] = "",
 ) -> None:
     """Run `dynafs serve` with MinIO's command line, variables and defaults.
 
@@ -68,6 +79,7 @@ def server(
     The first start on a volume of MinIO imports it, and changes none of its files.
     """
     with loading_modules():
+        from dynafs.cli.minio.server.growth import Growth  # noqa: PLC0415
         from dynafs.cli.minio.server.translator import Options, translate  # noqa: PLC0415
         from dynafs.launch.errors import message_with_advice  # noqa: PLC0415
 
@@ -81,8 +93,9 @@ def server(
     if certs_dir is None and config_dir is not None and os.path.lexists(config_dir / "certs"):
         certs_dir = config_dir / "certs"
     is_json = as_json or bool(before.get("as_json")) or is_given(root, "as_json")
+    options = Options(drives or [], address, console, certs_dir, is_json, Growth(advertise, join, name, copies))
     try:
-        found, directories = translate(Options(drives or [], address, console, certs_dir, is_json), os.environ)
+        found, directories = translate(options, os.environ)
     except ConfigError as error:
         fail("dynafs cannot start in place of this MinIO:", EXIT_USAGE, error.problems)
     except (DynafsError, OSError) as error:
@@ -99,5 +112,5 @@ def server(
     raise typer.Exit(serve_translated(context, found.variables, directories))
 
 
-minio_app.command("import")(import_volume)
+minio_app.command("import", epilog=MANUAL)(import_volume)
 minio_app.command("remove")(remove_volume)

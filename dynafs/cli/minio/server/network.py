@@ -13,7 +13,7 @@ from dynafs.config.path_checks import is_dir, lexists
 from dynafs.config.secret_files import is_exposed
 from dynafs.config.user_files import user_path
 from dynafs.core.ring.names import excerpt, is_address
-from dynafs.launch.habits import REPLACEMENTS
+from dynafs.launch.habits import PEER_PORT_VARIABLE, REPLACEMENTS
 from dynafs.launch.own_ports import bind_error
 
 MINIO_PORT = 9000
@@ -61,7 +61,8 @@ def translate_addresses(found: Translation, address: str, console: str, node_cou
             found.problems.add(chosen, f"cannot listen there ({error.strerror}); choose another with {option}")
     if not found.own(_PEERS):
         offsets = [number + above for number in range(node_count) for above in (0, GOSSIP_PORT - PEER_PORT)]
-        found.variables[_PEERS] = _first_free(LOOPBACK, [PEER_PORT] * is_usual + blocks, offsets)
+        peers = _first_free(LOOPBACK, [PEER_PORT] * is_usual + blocks, offsets)
+        found.variables[PEER_PORT_VARIABLE] = str(split_address(peers)[1])
 
 
 def free_address() -> str:
