@@ -85,7 +85,7 @@ def test_credentials_name_the_way_into_a_node_that_runs_with_a_settings_file(tmp
 
 def test_help_all_lists_every_command_under_a_task():
     text = CliRunner().invoke(app, ["--help-all"]).stdout
-    tasks = text[text.index("\nFirst steps:\n") :]
+    tasks = text[text.index("\nFirst steps:\n") : text.index("The manual: ")]
     assert re.findall(r"^  (\S+)", tasks, re.MULTILINE) == list(typer.main.get_command(app).commands)
     assert "\nBuckets:\n  mb " in tasks
 

@@ -59,10 +59,11 @@ async def test_store_grows_to_three_machines_and_keeps_its_address_and_administr
     await first.wait_for("status", is_settled(3, 3))
 
     # Later starts need neither a token nor an address, and other variables still revoke nothing.
-    for machine, login in ((c, FIRST), (c, SECOND), (first, FIRST), (b, SECRET_CHANGED)):
+    for machine, login in ((c, ()), (c, FIRST), (c, SECOND), (first, FIRST), (b, SECRET_CHANGED)):
         await machine.stop()
         await serve(machine, login=login)
-        assert ("is ignored: the first" in machine.log) == (login != FIRST)
+        assert ("is ignored: the first" in machine.log) == (login in (SECOND, SECRET_CHANGED))
+        assert "generated key" not in machine.log
     assert fetched(b, "10.9.0.1") == "first 200"
     await first.kill()
     await until(lambda: fetched(b, "10.9.0.3") == "first 200")

@@ -31,6 +31,14 @@ CertificatesOption = Annotated[
 ConfigOption = Annotated[Path | None, typer.Option("--config-dir", "-C", parser=directory_path, hidden=True)]
 JsonLogOption = Annotated[bool, typer.Option("--json", help="Write the log as JSON.")]
 IdleOption = Annotated[bool, typer.Option("--quiet", "--anonymous", "--compat", "--no-compat", hidden=True)]
+AdvertiseOption = Annotated[
+    str, typer.Option("--advertise", metavar="HOST", help="Where other machines reach this one; remembered.")
+]
+JoinOption = Annotated[str, typer.Option("--join", metavar="TOKEN", help="Join a cluster; see dynafs join-token.")]
+NameOption = Annotated[str, typer.Option("--name", metavar="NAME", help="Of a new machine. Default: the host name.")]
+CopiesOption = Annotated[
+    str, typer.Option("--copies", metavar="N", help="Replicas of a new store. Default: one per disk, up to 3.")
+]
 
 
 @minio_app.callback()
@@ -61,16 +69,10 @@ def server(
     config_dir: ConfigOption = None,
     as_json: JsonLogOption = False,
     idle: IdleOption = False,
-    advertise: Annotated[
-        str, typer.Option("--advertise", metavar="HOST", help="Where other machines reach this one; remembered.")
-    ] = "",
-    join: Annotated[
-        str, typer.Option("--join", metavar="TOKEN", help="Join the cluster of this token (dynafs join-token).")
-    ] = "",
-    name: Annotated[str, typer.Option("--name", metavar="NAME", help="Of a new machine. Default: the host name.")] = "",
-    copies: Annotated[
-        str, typer.Option("--copies", metavar="N", help="Replicas of a new store. Default: one per disk, up to 3.")
-    ] = "",
+    advertise: AdvertiseOption = "",
+    join: JoinOption = "",
+    name: NameOption = "",
+    copies: CopiesOption = "",
 ) -> None:
     """Run `dynafs serve` with MinIO's command line, variables and defaults.
 

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from dynafs.cli.minio.server.credentials import apply_image_defaults, translate_credentials
 from dynafs.cli.minio.server.drives import directories_of, translate_drives, translate_marks
-from dynafs.cli.minio.server.growth import Growth, has_token, translate_growth
+from dynafs.cli.minio.server.growth import Growth, is_joiner, translate_growth
 from dynafs.cli.minio.server.network import free_address, translate_addresses, translate_certificate, translate_names
 from dynafs.cli.minio.server.old_volume import OldVolume
 from dynafs.cli.minio.server.origins import translate_origins
@@ -54,7 +54,7 @@ def translate(options: Options, environment: Mapping[str, str]) -> tuple[Transla
         found.translated.append(f"MinIO's volume -> an import into {' '.join(map(str, volume.stores))}")
     stores = directories if volume is None else list(volume.stores)
     translate_origins(found, stores)
-    if not (found.own(ID_VARIABLE) or environment.get(f"{ID_VARIABLE}_FILE") or has_token(found)):
+    if not (found.own(ID_VARIABLE) or environment.get(f"{ID_VARIABLE}_FILE") or is_joiner(found, stores[0])):
         command = login_command(directories[0])
         found.translated.append(f"no MINIO_ROOT_USER -> a generated key instead of minioadmin; `{command}` prints it")
     return found, stores
