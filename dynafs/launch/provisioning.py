@@ -9,6 +9,7 @@ share a port, and any of them may be the first to listen.
 
 import asyncio
 import secrets
+import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
@@ -23,7 +24,16 @@ from dynafs.config.secret_files import secret_in
 from dynafs.core.access import ANONYMOUS_ID, AccessKey, Credential, check_key_id, check_secret
 from dynafs.core.access.key import FIRST_KEY_ID, FIRST_KEY_NAME, weak_secret_warning
 from dynafs.core.files.name import check_bucket
-from dynafs.errors import BucketClosing, DynafsError, NotFound, OutcomeUnknown, Overloaded, QuorumError
+from dynafs.errors import (
+    BucketClosing,
+    DynafsError,
+    NotFound,
+    NotSafe,
+    OutcomeUnknown,
+    Overloaded,
+    QuorumError,
+    RingUndecided,
+)
 from dynafs.launch.managed import ACCESS_KEY_FILE, JOIN_FILE, PROVISIONED_FILE, ManagedDirectory
 from dynafs.local.observe.events import get_logger
 from dynafs.objects.gateway.authorization import ROOT_KEY
@@ -42,6 +52,8 @@ ALWAYS = "always"
 RETRY_S = 0.2
 #: How long S3 waits for a founder that does not answer, or for a quorum if all has been created before.
 WAIT_S = 10.0
+#: How long a start waits for all members, which the first use of a newer feature needs.
+MEMBERS_WAIT_S = 60.0
 _KEY = "key "
 _BUCKET = "bucket "
 #: In the record while the variables, and not the generated key, are the administrator.
@@ -177,8 +189,10 @@ async def _apply(services: Services, managed: ManagedDirectory, wanted: Provisio
 
 
 async def _at_quorum(step: Callable[[], Awaitable[None]]) -> None:
+    deadline_s = time.monotonic() + MEMBERS_WAIT_S
     while True:
-        with suppress(QuorumError, OutcomeUnknown, Overloaded, BucketClosing):
+        passing = (NotSafe, RingUndecided) if time.monotonic() < deadline_s else ()
+        with suppress(QuorumError, OutcomeUnknown, Overloaded, BucketClosing, *passing):
             await step()
             return
         await asyncio.sleep(RETRY_S)

@@ -101,7 +101,7 @@ async def test_closed_streams_do_not_get_into_files(url: str, tmp_path) -> None:
         ("dynafs ls --url http://x:99999", 2, "error: url: 'http://x:99999' is not the URL of a node"),
         ("dynafs ls --url nonsense", 2, "use http://HOST:PORT"),
         ("dynafs ls --url http://a:b@127.0.0.1", 2, "use http://HOST:PORT"),
-        ("dynafs ls --token $'a\\nb'", 2, "error: token: use printable ASCII"),
+        ("dynafs ls --token $'a\\nb'", 2, "error: token: use printable"),
         ("dynafs put /dev/null demo/x --context $'a\\nb'", 2, "X-Dynafs-Context: use printable"),
         ("dynafs ring stage join $'\\xe9'", 2, "is not a node name"),
     ],

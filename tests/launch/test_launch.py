@@ -102,7 +102,7 @@ def test_nothing_is_regenerated_over_existing_data(tmp_path, name, is_emptied):
         (["--name", "a b"], {}, "not a node name"),
         ([], {"AUDIT_ENABLED": "perhaps"}, "audit.enabled"),
         ([], {"BUCKETS": "good,b/ad"}, "DYNAFS_BUCKETS"),
-        ([], {"ACCESS_KEY_ID": "app", "SECRET_ACCESS_KEY": "hunter2"}, "8 to 128"),
+        ([], {"ACCESS_KEY_ID": "app", "SECRET_ACCESS_KEY": "hunter2"}, "8 to 256"),
         ([], {"ACCESS_KEY_ID": "token", "SECRET_ACCESS_KEY": "x" * 20}, "reserved"),
         ([], {"ACCESS_KEY_ID": "app", "SECRET_ACCESS_KEY_FILE": "missing"}, "missing cannot be read"),
     ],

@@ -5,7 +5,6 @@ folders, for prefixes, and for buckets that do not exist yet.
 """
 
 import asyncio
-import hmac
 from collections import defaultdict
 from collections.abc import Container, Mapping
 from datetime import UTC, datetime, timedelta
@@ -24,6 +23,7 @@ from dynafs.admin.provisioning.teams import TeamPlanner, meaning_of
 from dynafs.api.oidc import RoleSpec
 from dynafs.api.spec import TEAMS_FORMAT, KeySpec, Place, SpecChange
 from dynafs.core.access import ANONYMOUS_ID, AccessKey, check_key_id
+from dynafs.core.access.credential import is_same_secret
 from dynafs.core.access.key import FIRST_KEY_ID, check_secret, new_anonymous_key, weak_secret_warning
 from dynafs.core.access.owned_buckets import inheritance_warning
 from dynafs.core.access.policy.document import is_reformatted
@@ -214,7 +214,7 @@ def _new_secret(plan: Plan, key: AccessKey, spec: KeySpec) -> str:
         plan.refuse(at, "this key stands for requests without a secret")
     else:
         with plan.checking(*at):
-            if not hmac.compare_digest(check_secret(spec.secret), plan.catalog.keys.secret_of(key) or ""):
+            if not is_same_secret(check_secret(spec.secret), plan.catalog.keys.secret_of(key) or ""):
                 if warning := weak_secret_warning(spec.secret):
                     plan.warn(at, warning)
                 return spec.secret

@@ -136,14 +136,15 @@ def _fill_secrets(spec: Spec, existing: set[str], folder: Path) -> dict[str, str
     for key_id, key in spec.access_keys.items():
         if key.secret is not UNSET or key_id in existing or key_id == ANONYMOUS_ID or not ID_PATTERN.fullmatch(key_id):
             continue
-        if not lexists(folder / key_id):
+        path = folder / secret_file_name(key_id)
+        if not lexists(path):
             generated[key_id] = secrets.token_urlsafe(SECRET_SIZE_BYTES)
         try:
-            secret = generated.get(key_id) or read_key_secret(folder / key_id)
+            secret = generated.get(key_id) or read_key_secret(path)
         except ValueError as error:
             raise RequestInvalid("--generate-secrets", str(error)) from None
         if key_id not in generated:
-            err.warn(f"key {key_id} gets the secret that is already in {folder / key_id}, even if that was revoked")
+            err.warn(f"key {key_id} gets the secret that is already in {path}, even if that was revoked")
         spec.access_keys[key_id] = msgspec.structs.replace(key, secret=secret)
     return generated
 

@@ -34,7 +34,8 @@ def read_key_secret(path: Path) -> str:
 
 def secret_file_name(key_id: str) -> str:
     """Return the name of the file for a secret. Raises OSError if it can have none."""
-    name = key_id.replace(":", "=") if IS_WINDOWS else key_id
+    name = key_id.replace("/", "%2F").replace("=", "%3D")
+    name = name.replace(":", "=") if IS_WINDOWS else name
     if not is_file_name(name):
         raise OSError(errno.EINVAL, "this cannot be the name of a local file", name)
     return name

@@ -111,8 +111,8 @@ class Connection:
         #: Kept out of the session's headers, because some requests must not carry it.
         self._authorization = {}
         if token:
-            if not (token.isascii() and token.isprintable()):
-                raise RequestInvalid("token", "use printable ASCII characters")
+            if not token.isprintable():
+                raise RequestInvalid("token", "use printable characters")
             self._authorization["Authorization"] = f"Bearer {token}"
         self._session: aiohttp.ClientSession | None = None
         self._own_writes = OwnWrites()

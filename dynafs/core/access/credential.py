@@ -1,6 +1,7 @@
 """Credentials: what the Authorization header of a request presents (RFC 6750, RFC 7617)."""
 
 import base64
+import hmac
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -12,6 +13,14 @@ class Credential(NamedTuple):
 
     key_id: str
     secret: str
+
+
+def is_same_secret(given: str, right: str) -> bool:
+    """Return whether two secrets are equal, comparing them in constant time.
+
+    given: the client's text, in which surrogates stand for bytes that are not valid UTF-8.
+    """
+    return hmac.compare_digest(given.encode("utf-8", "surrogateescape"), right.encode())
 
 
 def readings_of(token: str) -> Iterator[Credential]:

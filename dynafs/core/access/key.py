@@ -28,7 +28,8 @@ ANONYMOUS_ID = "anonymous"
 #: The key that a new cluster makes for itself, with all rights.
 FIRST_KEY_ID = "admin"
 FIRST_KEY_NAME = "first key"
-ID_PATTERN = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9_.@+-]{2,127}")
+#: It covers base64 and mail addresses, and needs no quotes in a shell. Other records have `:`, and sessions `~`.
+ID_PATTERN = re.compile(r"[A-Za-z0-9_+/=-][A-Za-z0-9_.@+/=-]{2,127}")
 #: Of the key of a `status --probe`: its start on the cluster's clock, its machine and its process, in hexadecimal.
 PROBE_ID_PATTERN = re.compile(r"dynafs-probe-([0-9a-f]{1,10})-([0-9a-f]{8})-([0-9a-f]{1,7})-[0-9a-f]{6}")
 #: After this time, that key expires, and any machine takes its probe for dead.
@@ -36,7 +37,8 @@ PROBE_LIFETIME_S = 3600
 #: A bucket, or the beginning of bucket names followed by `*`.
 SCOPE_PATTERN = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}\*?|\*")
 #: As in MinIO, so that clients can keep the secrets that they have.
-SECRET_PATTERN = re.compile(r"[!-~][ -~]{6,126}[!-~]")
+SECRET_PATTERN = re.compile(r"[^\s\x00-\x1f\x7f-\x9f][^\x00-\x1f\x7f-\x9f\u2028\u2029]{0,254}[^\s\x00-\x1f\x7f-\x9f]")
+SECRET_SIZE_BYTES_MIN = 8
 #: A shorter secret can be guessed offline, from one signed request.
 STRONG_SECRET_SIZE_MIN = 16
 #: Random bytes of a generated secret: 40 characters, as S3 clients expect them.
@@ -51,8 +53,9 @@ NAME_SIZE_MAX = 100
 
 def check_secret(secret: str) -> str:
     """Return a secret that a user has chosen. Raises RequestInvalid."""
-    if not SECRET_PATTERN.fullmatch(secret):
-        raise RequestInvalid("secret", "use 8 to 128 printable ASCII characters, without spaces at the ends")
+    data = secret.encode(errors="replace")
+    if not SECRET_PATTERN.fullmatch(secret) or len(data) < SECRET_SIZE_BYTES_MIN or data.decode() != secret:
+        raise RequestInvalid("secret", "use 8 to 256 printable characters in UTF-8, without spaces at the ends")
     return secret
 
 
@@ -64,9 +67,9 @@ def weak_secret_warning(secret: str) -> str:
 
 
 def check_key_id(key_id: str) -> str:
-    """Return the key id; raise RequestInvalid unless it is 3 to 128 of A-Z a-z 0-9 _ - and, after the first, . @ +."""
+    """Return the key id. Raises RequestInvalid."""
     if not ID_PATTERN.fullmatch(key_id):
-        raise RequestInvalid("id", "a key id has 3 to 128 letters, digits, '_' or '-', and after the first also '.@+'")
+        raise RequestInvalid("id", "a key id has 3 to 128 letters, digits or '_-+/=', and after the first also '.@'")
     return key_id
 
 
@@ -210,8 +213,9 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """Return the key with this name in policies; empty for its id. Raises RequestInvalid."""
         if username and self.is_anonymous:
             raise RequestInvalid("username", "requests without a key have none")
-        if username in (ANONYMOUS_ID, ROOT_KEY.id) or (username and not ID_PATTERN.fullmatch(username)):
-            raise RequestInvalid("username", "use a name that could be the id of a key")
+        is_malformed = bool(username) and not ID_PATTERN.fullmatch(username)
+        if username in (ANONYMOUS_ID, ROOT_KEY.id) or "/" in username or is_malformed:
+            raise RequestInvalid("username", "use a name that could be the id of a key, without '/'")
         return msgspec.structs.replace(self, username=username)
 
     def with_rights(self, rights: tuple[ClusterRight, ...]) -> Self:

@@ -24,7 +24,7 @@ import msgspec
 
 from dynafs.config import HttpSettings, network_of
 from dynafs.core.access import ANONYMOUS_ID, AccessKey, Credential, Right, SignedUrlClaims, read_credential
-from dynafs.core.access.credential import readings_of
+from dynafs.core.access.credential import is_same_secret, readings_of
 from dynafs.core.access.derived import DerivedKey
 from dynafs.core.access.key import check_key_id
 from dynafs.core.access.session import ID_PREFIX, SessionKey
@@ -168,10 +168,12 @@ class Callers:
             key_id, _, rest = value.partition(".")
             secret, _, token = rest.partition(".")
             found = self._sessions.recent(key_id, token)
-            return Caller(found.key, found.secret) if found is not None and _is_same(secret, found.secret) else None
+            return (
+                Caller(found.key, found.secret) if found is not None and is_same_secret(secret, found.secret) else None
+            )
         for key_id, secret in readings_of(value):
             known = self._usable(self._keys.recent(key_id))
-            if known is not None and _is_same(secret, known.secret):
+            if known is not None and is_same_secret(secret, known.secret):
                 return Caller(known.key, known.secret)
         return None
 
@@ -181,7 +183,7 @@ class Callers:
         A node without a token admits everyone, so it accepts any single word. The exception is a word with a dot, which
         may be ID.SECRET: an access key is limited to its own rights even on such a node.
         """
-        return _is_same(text, self._token) if self._token else "." not in text and " " not in text
+        return is_same_secret(text, self._token) if self._token else "." not in text and " " not in text
 
     async def find(self, method: str, path: str, query: str, headers: Mapping[str, str]) -> Caller:
         """Authenticate a request, and return its caller.
@@ -211,16 +213,16 @@ class Callers:
         Raises Unauthorized if the credential is missing or invalid.
         """
         if credential is not None:
-            if credential.key_id in ("", TOKEN_ID) and self._token and _is_same(credential.secret, self._token):
+            if credential.key_id in ("", TOKEN_ID) and self._token and is_same_secret(credential.secret, self._token):
                 return self._everything
             if credential.key_id.startswith(ID_PREFIX):
                 secret, _, token = credential.secret.partition(".")
                 found = await self._sessions.find(credential.key_id, token)
-                if _is_same(secret, found.secret):
+                if is_same_secret(secret, found.secret):
                     return Caller(found.key, found.secret)
             for key_id, secret in readings_of(".".join(credential)):
                 known = await self._valid(key_id)
-                if known is not None and _is_same(secret, known.secret):
+                if known is not None and is_same_secret(secret, known.secret):
                     return Caller(known.key, known.secret)
         ids = [] if credential is None else [one.key_id for one in readings_of(".".join(credential))]
         message = "the key is unknown, disabled, expired or revoked, or its secret is wrong"
@@ -346,14 +348,6 @@ class Callers:
         """Return the key if it has a secret, is in force, and is neither a role nor an identity provider."""
         is_usable = known is not None and known.secret and not known.key.rejection(self._clock.wall_ms())
         return known if known and is_usable and known.key.trust is None and known.key.provider is None else None
-
-
-def _is_same(given: str, right: str) -> bool:
-    """Return whether two secrets are equal, comparing them in constant time.
-
-    given: the client's text, in which surrogates stand for bytes that are not valid UTF-8.
-    """
-    return hmac.compare_digest(given.encode("utf-8", "surrogateescape"), right.encode())
 
 
 def without_signature(query: str) -> str:

@@ -22,7 +22,7 @@ LIFETIME_S = 12 * 3600
 PURPOSE = b"dynafs: sessions of the console, 1"
 SIGNING_PURPOSE = b"dynafs: seals of sessions, 1"
 MARK_PREFIX = "mark="
-_COOKIE = re.compile(rf"(?:^|; ?){SESSION_COOKIE}=([A-Za-z0-9_.@+~-]+)(?=;|$)")
+_COOKIE = re.compile(rf"(?:^|; ?){SESSION_COOKIE}=([A-Za-z0-9_.@+/=~-]+)(?=;|$)")
 
 
 class CookieSession(NamedTuple):

@@ -8,7 +8,6 @@ looks further ones up there, instead of reading a record for each.
 """
 
 import base64
-import hmac
 from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple
@@ -17,6 +16,7 @@ import msgspec
 
 from dynafs.cluster.jobs.tasks import gather_bounded
 from dynafs.core.access import ANONYMOUS_ID, AccessKey
+from dynafs.core.access.credential import is_same_secret
 from dynafs.core.access.key import SECRET_SIZE_BYTES
 from dynafs.core.access.sealed_secret import NONCE_SIZE_BYTES, SecretSealer
 from dynafs.core.access.teams.records import kind_of, references_of, without_accounts
@@ -189,7 +189,7 @@ class AccessKeys:
             if self.is_unreadable(key):
                 return self.with_secret(key, secret)
             # The same secret means that this is a retry.
-            if not hmac.compare_digest(self._sealer.open(key_id, key.sealed_secret) or "", secret):
+            if not is_same_secret(secret, self._sealer.open(key_id, key.sealed_secret) or ""):
                 raise RequestInvalid("id", f"{key_id} works; `dynafs key set-secret` changes its secret")
             return key
 
@@ -207,7 +207,7 @@ class AccessKeys:
                 raise NotFound("key", key_id)
             if key.trust:
                 raise RequestInvalid("id", f"{key_id} is a role; its users log in at their provider, without a secret")
-            return key if hmac.compare_digest(self.secret_of(key) or "", secret) else self.with_secret(key, secret)
+            return key if is_same_secret(secret, self.secret_of(key) or "") else self.with_secret(key, secret)
 
         key = await self.change(key_id, changed)
         assert key is not None

@@ -24,14 +24,35 @@ pytestmark = pytest.mark.everyday
 def test_id_has_3_to_128_characters_and_may_be_an_email_address():
     for valid in ("abc", "a" * 128, "_-9", "-AZ", "ann.lee+s3@example.org"):
         assert check_key_id(valid) == valid
-    for invalid in ("ab", "a" * 129, ".abc", "@abc", "+abc", "TMP~1", "oidc:default", "sso:ann", "ab*"):
+    for invalid in (
+        "ab",
+        "a" * 129,
+        ".abc",
+        "@abc",
+        "group:a/b",
+        "policy:a=",
+        "TMP~1",
+        "oidc:default",
+        "sso:ann",
+        "ab*",
+    ):
         assert refused_field(check_key_id, invalid) == "id", invalid
 
 
 def test_secret_has_8_to_128_printable_characters_and_no_space_at_an_end():
     for valid in ("a" * 8, "~" * 128, "! . : / ~"):
         assert check_secret(valid) == valid
-    for invalid in ("a" * 7, "a" * 129, " abcdefgh", "abcdefgh ", "abcd\tefgh", "abcdéfgh", "abcdefgh\n"):
+    for invalid in (
+        "a" * 7,
+        "äää",
+        "a" * 257,
+        " abcdefgh",
+        "abcdefgh ",
+        "abcd\tefgh",
+        "abcd\udce9fgh",
+        "abcd\x85fgh",
+        "abcdefgh\n",
+    ):
         assert refused_field(check_secret, invalid) == "secret", invalid
 
 

@@ -74,7 +74,7 @@ def test_expiry_is_the_moment_that_was_set() -> None:
     assert AccessKey(id="abc", expires_unix_ms=10).is_expired(10)
 
 
-@pytest.mark.parametrize("text", ["", "a", "...", "a/b", "a:b", "a b", "abc\n", "ü" * 4, "a" * 129])
+@pytest.mark.parametrize("text", ["", "a", "...", "a:b", "a b", "abc\n", "ü" * 3, "a" * 257])
 def test_malformed_ids_and_scopes_are_refused(text: str) -> None:
     """Also with a line break at the end, which `$` of a pattern would let pass."""
     with pytest.raises(RequestInvalid):

@@ -29,12 +29,12 @@ def test_token_is_read_at_every_dot_that_can_end_an_id():
         "app.secret": [("app", "secret")],
         "a.b.c": [("a", "b.c"), ("a.b", "c")],
         "app..x": [("app", ".x"), ("app.", "x")],
-        "app.se/cr.et": [("app", "se/cr.et")],
+        "app.se:cr.et": [("app", "se:cr.et")],
         "a" * 128 + ".x": [("a" * 128, "x")],
         "a" * 129 + ".x": [],
         "secret": [],
         ".app.secret": [],
-        "/.secret": [],
+        ":.secret": [],
     }
     assert {token: list(readings_of(token)) for token in readings} == readings
 

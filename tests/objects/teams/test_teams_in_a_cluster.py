@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from dynafs.core.access import AccessKey
 from dynafs.core.access.key import ROOT_KEY
 from dynafs.core.access.teams.records import ACCOUNTS_MAX, ATTACHED_MAX, GROUPS_MAX, group_id
+from dynafs.core.wire.features import TEAMS
 from dynafs.errors import NotSafe, RequestInvalid
 from dynafs.http.access import rate_limits
 from dynafs.http.access.callers import Callers, client_of
@@ -161,3 +162,17 @@ async def test_names_with_slashes_and_dots_are_stored_and_listed(cluster):
     for name in names:
         await teams.make_group(name)
     assert list((await teams.roster()).named("group")) == names
+
+
+@pytest.mark.parametrize("key_id", ["a/b", "+ab", "ab="])
+async def test_an_id_in_base64_waits_for_an_older_member(make_cluster, key_id):
+    cluster = make_cluster(count=3)
+    await cluster.start()
+    await cluster.stop("n3")
+    cluster.nodes["n3"] = Node(cluster.settings("n3"), wire_version=TEAMS.since - 1)
+    await cluster.nodes["n3"].start()
+    services = cluster.nodes["n1"].services
+    await until(lambda: services.cluster.membership.wire_version("n3") < TEAMS.since)
+    await services.access_keys.create(AccessKey(id="a+b"), SECRET)
+    with pytest.raises(NotSafe, match="n3"):
+        await services.access_keys.create(AccessKey(id=key_id), SECRET)

@@ -1,6 +1,7 @@
 """The records of groups, named policies and service accounts, their references and their limits."""
 
 import json
+import re
 from collections.abc import Mapping
 
 from msgspec.structs import replace
@@ -20,6 +21,8 @@ GROUPS_MAX = 500
 ATTACHED_MAX = 500
 #: Of one parent.
 ACCOUNTS_MAX = 5000
+#: A node without teams takes such an id for malformed, and so could neither accept nor revoke its key.
+_NEWER_ID = re.compile(r"^\+|[/=]")
 
 
 def check_team_name(name: str, what: str) -> str:
@@ -95,6 +98,8 @@ def without_references(record: AccessKey, gone: Mapping[str, bytes]) -> AccessKe
 
 def uses_teams(record: AccessKey) -> bool:
     """Return whether a node without teams would misread a record."""
+    if _NEWER_ID.search(record.id):
+        return True
     return bool(record.uid or record.is_disabled or record.self_service or record.from_minio or references_of(record))
 
 
@@ -104,6 +109,8 @@ def check_record(record: AccessKey) -> None:
     kind = kind_of(record.id)
     if kind != "key" and (_has_fields_of_key(record) or (record.policy if kind == "group" else record.attached)):
         raise RequestInvalid("id", f"{name} is a {kind}, and not a key")
+    if record.trust and _NEWER_ID.search(record.id):
+        raise RequestInvalid("id", "the name of a role has no '/' or '=', and does not begin with '+'")
     if (record.is_anonymous or record.trust or record.provider) and uses_teams(record):
         raise RequestInvalid("id", f"{name} is no user; it has only its own grants and policy, and cannot be disabled")
     if record.from_minio and not record.parent and kind == "key":
