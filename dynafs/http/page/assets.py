@@ -19,7 +19,8 @@ from dynafs.errors import NotFound
 PREFIX = "/ui/"
 #: What leads to the console from outside of it.
 OPEN_PATHS = ("/", "/ui")
-HOME = "/ui/files/"
+#: Relative, so that a proxy which serves the console below a path does not lead into the application beside it.
+HOME = "ui/files/"
 ASSETS_PREFIX = "/ui/assets/"
 #: Where the digest of all assets stands in the page.
 BUILD_MARK = b"BUILD"
