@@ -238,6 +238,8 @@ class S3Settings(Section, frozen=True):
     allowed_origins: tuple[str, ...] = ()
     """Web pages whose scripts may use the API in browsers, for example "https://app.example.com"; "*" for all. Within
     an origin, * stands for any text and ? for one character, as in "https://*.example.com"."""
+    region: str = ""
+    """What GetBucketLocation answers for a bucket that was created without a region. Requests may name any."""
     has_encrypted_disks: bool = False
     """The disks of all nodes are encrypted: accept objects for which clients ask for encryption by the server (AES256),
     instead of refusing them."""

@@ -30,7 +30,7 @@ _NOTED = {
     "notify(_.*)?": "no events are sent; define a webhook with `dynafs target set`",
     "audit_.*": "each node keeps an audit log; see `dynafs audit`",
     "kms(_.*)?": "dynafs has no KMS; it encrypts with a master key: `dynafs encryption on`",
-    "site|region": "requests may name any region",
+    "site|region": "requests may name any region; MINIO_SITE_REGION sets the one that buckets report",
     "storage_?class": "set DYNAFS_COPIES for replicas, or run `dynafs ring stage code 4+2` for parity",
     "credentials?": "set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD to the pair that clients use",
     f"{_SERVICES.pattern}|api|batch|browser|cache|callhome|compress(ion)?|crawler|domain|drive|heal|ilm|scanner|subnet"

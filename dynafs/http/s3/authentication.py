@@ -113,7 +113,7 @@ class Authenticator:
         if caller is None:
             message = "The AWS Access Key Id you provided does not exist in our records."
             if key_id in ("minioadmin", "minio"):  # the defaults of MinIO, and of Bitnami's image
-                message += " There is no default user: give `dynafs minio server` MINIO_ROOT_USER and its password."
+                message += " There is no default user: set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD for the server."
             raise SignatureRefused("InvalidAccessKeyId", message)
         return caller
 

@@ -61,7 +61,7 @@ class BucketOperations:
             found += [
                 (name, created_ms(version))
                 for name, version in await services.authorizer.listed(key, page.files, call.access.context)
-                if not region or region == version.metadata.get(LOCATION, DEFAULT_REGION)
+                if not region or region == version.metadata.get(LOCATION, services.settings.s3.region or DEFAULT_REGION)
             ]
             after = page.after
         as_folders = call.access.given(listing_facts("/", None)).context
@@ -144,7 +144,8 @@ class BucketOperations:
     async def location(self, call: S3Call) -> web.StreamResponse:
         """Show the region that the bucket was created for. Clients may use any."""
         settings = await self._services.bucket_settings.find(call.bucket)
-        return xml_response("LocationConstraint", settings.get(LOCATION, ""))
+        region = settings.get(LOCATION, self._services.settings.s3.region)
+        return xml_response("LocationConstraint", "" if region == DEFAULT_REGION else region)
 
     async def configuration(self, call: S3Call) -> web.StreamResponse:
         """Show that a bucket has no configuration of some kind."""

@@ -4,6 +4,7 @@ import os
 from pathlib import Path
 
 from dynafs.cli.minio.server.translation import Translation
+from dynafs.config.path_checks import lexists
 from dynafs.config.secret_files import read_secret
 from dynafs.core.access import check_key_id, check_secret
 from dynafs.errors import RequestInvalid
@@ -36,8 +37,10 @@ def apply_image_defaults(found: Translation) -> None:
 
 def translate_credentials(found: Translation) -> None:
     """Make the first complete pair the administrator, now and at every later start."""
-    found.default(MODE_VARIABLE, ALWAYS)
     given = [pair for pair in PAIRS if any(one in found.left or f"{one}_FILE" in found.left for one in pair)]
+    # A file that is not mounted must not revoke the pair that it had.
+    if given or not found.lacks_file:
+        found.default(MODE_VARIABLE, ALWAYS)
     if not given:
         return
     user, password = given[0]
@@ -67,7 +70,10 @@ def _value_of(found: Translation, name: str) -> tuple[str, str]:
     source = f"{name}_FILE"
     if not (file := found.take(source)):
         return name, value
+    path = SECRETS / file if os.path.lexists(SECRETS / file) else Path(file)
+    if value and not lexists(path):
+        found.ignore(source, f"{path} does not exist, so {name} applies")
+        return name, value
     if value:
         found.ignore(name, f"{source} overrides it")
-    path = SECRETS / file if os.path.lexists(SECRETS / file) else Path(file)
     return source, read_secret(source, path, found.problems, is_private=False).strip()

@@ -8,6 +8,7 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
+from dynafs.cli.minio.server.drive_urls import local_paths
 from dynafs.cli.minio.server.old_volume import OldVolume
 from dynafs.cli.minio.server.translation import Translation
 from dynafs.config.defaults import MACHINE_NODES_MAX
@@ -38,11 +39,12 @@ def directories_of(found: Translation, arguments: Sequence[str]) -> list[Path]:
     if not (words and all(words)):
         found.problems.add("DIR", "name a directory for the data, as in: dynafs minio server /data")
         return []
-    if remote := next((word for word in words if "://" in word), None):
+    names = local_paths(list(islice((name for word in words for name in expanded(word)), MACHINE_NODES_MAX + 1)))
+    if names is None:
         advice = "start one machine with its own directories, and add others with `dynafs join-token`"
-        found.problems.add(source, f"{excerpt(remote)} is a remote drive; {advice} (operating/cluster.md)")
+        remote = excerpt(" ".join(words))
+        found.problems.add(source, f"{remote} has remote drives; {advice} (operating/cluster.md)")
         return []
-    names = list(islice((name for word in words for name in expanded(word)), MACHINE_NODES_MAX + 1))
     if len(names) > MACHINE_NODES_MAX:
         found.problems.add(source, f"name at most {MACHINE_NODES_MAX} directories")
     elif wrong := next((name for name in names if re.search(r"\{.*\.\..*\}", name)), None):

@@ -1,12 +1,15 @@
 """MinIO's addresses, host names and certificates."""
 
+import json
 import os
 from collections.abc import Sequence
+from itertools import filterfalse
 from pathlib import Path
 
 from dynafs.cli.minio.server.translation import Translation
 from dynafs.cli.minio.server.variables import is_turned_off
 from dynafs.config import joined, split_address
+from dynafs.config.checks import is_origin
 from dynafs.config.defaults import GOSSIP_PORT, LOOPBACK, PEER_PORT
 from dynafs.config.interfaces import EVERY_HOST
 from dynafs.config.path_checks import is_dir, lexists
@@ -25,6 +28,8 @@ USUAL_CERTIFICATES = "~/.minio/certs"
 BLOCKS = range(20_000, 32_000, 300)
 CONSOLE_IN_BLOCK = 200
 S3_IN_BLOCK = 299
+_ORIGINS = "MINIO_API_CORS_ALLOW_ORIGIN"
+_REGIONS = ("MINIO_REGION", "MINIO_SITE_REGION", "MINIO_REGION_NAME")
 _S3 = "DYNAFS_S3_LISTEN"
 _HTTP = "DYNAFS_HTTP_LISTEN"
 _PEERS = "DYNAFS_NODE_LISTEN"
@@ -82,10 +87,24 @@ def translate_names(found: Translation) -> None:
     if domains := found.take("MINIO_DOMAIN").replace(",", " ").split():
         hosts = (split_address(one)[0] if is_address(one) else one for one in domains)
         found.set("MINIO_DOMAIN", REPLACEMENTS["MINIO_DOMAIN"], ",".join(dict.fromkeys(hosts)))
-    for name in ("MINIO_SERVER_URL", "MINIO_API_CORS_ALLOW_ORIGIN"):
-        if value := found.take(name):
-            found.set(name, REPLACEMENTS[name], value)
+    if url := found.take("MINIO_SERVER_URL"):
+        found.set("MINIO_SERVER_URL", REPLACEMENTS["MINIO_SERVER_URL"], url)
+    if text := found.take(_ORIGINS):
+        # An entry that is no origin matches no page in MinIO either, so leaving it out allows the same pages.
+        entries = [one for one in dict.fromkeys(map(str.strip, text.split(","))) if one]
+        found.set(_ORIGINS, REPLACEMENTS[_ORIGINS], json.dumps(list(filter(is_origin, entries))))
+        for entry in filterfalse(is_origin, entries):
+            found.ignore(f"{excerpt(entry)} in {_ORIGINS}", "it matches no page; use SCHEME://HOST without a path")
     found.default("DYNAFS_S3_LOCALHOST_BUCKETS", "false")
+
+
+def translate_region(found: Translation) -> None:
+    """Set the region from the first of MinIO's names for it."""
+    given = [(name, value) for name in _REGIONS if (value := found.take(name))]
+    for name, value in given[:1]:
+        found.set(name, "DYNAFS_S3_REGION", value)
+    for name, _ in given[1:]:
+        found.ignore(name, f"{given[0][0]} overrides it")
 
 
 def translate_certificate(found: Translation, chosen: Path | None) -> None:

@@ -15,7 +15,11 @@ class Translation:
     def __init__(self, environment: Mapping[str, str]) -> None:
         self._environment = environment
         #: MinIO's variables that nothing has taken yet. An empty one is not set.
-        self.left = {name: value for name, value in environment.items() if name.startswith("MINIO_") and value}
+        self.left = {
+            name: value.strip() for name, value in environment.items() if name.startswith("MINIO_") and value.strip()
+        }
+        #: whether MINIO_CONFIG_ENV_FILE is missing, so that an absent variable may not be meant as absent
+        self.lacks_file = False
         self.variables: dict[str, str] = {}
         self.translated: list[str] = []
         self.ignored: list[str] = []

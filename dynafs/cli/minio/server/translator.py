@@ -7,7 +7,13 @@ from typing import NamedTuple
 from dynafs.cli.minio.server.credentials import apply_image_defaults, translate_credentials
 from dynafs.cli.minio.server.drives import directories_of, translate_drives, translate_marks
 from dynafs.cli.minio.server.growth import Growth, is_joiner, translate_growth
-from dynafs.cli.minio.server.network import free_address, translate_addresses, translate_certificate, translate_names
+from dynafs.cli.minio.server.network import (
+    free_address,
+    translate_addresses,
+    translate_certificate,
+    translate_names,
+    translate_region,
+)
 from dynafs.cli.minio.server.old_volume import OldVolume
 from dynafs.cli.minio.server.origins import translate_origins
 from dynafs.cli.minio.server.translation import Translation
@@ -40,6 +46,7 @@ def translate(options: Options, environment: Mapping[str, str]) -> tuple[Transla
     translate_addresses(found, options.address, options.console_address, len(directories))
     translate_certificate(found, options.certificates)
     translate_names(found)
+    translate_region(found)
     volume = OldVolume.in_place(directories)
     translate_growth(found, options.growth, volume)
     in_the_way = translate_drives(found, directories, volume)
@@ -56,7 +63,9 @@ def translate(options: Options, environment: Mapping[str, str]) -> tuple[Transla
     translate_origins(found, stores)
     if not (found.own(ID_VARIABLE) or environment.get(f"{ID_VARIABLE}_FILE") or is_joiner(found, stores[0])):
         command = login_command(directories[0])
-        found.translated.append(f"no MINIO_ROOT_USER -> a generated key instead of minioadmin; `{command}` prints it")
+        advice = "set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD to the pair that clients use"
+        key = "the earlier key" if found.lacks_file else "a generated key"
+        found.ignore("MinIO's default user minioadmin", f"{advice}. Until then {key} is the administrator: `{command}`")
     return found, stores
 
 

@@ -23,7 +23,7 @@ REFUSED = {
 }
 #: Likewise, for those that can be ignored.
 IGNORED = {
-    "(SITE_)?REGION(_NAME)?": "requests may name any region",
+    "BROWSER_REDIRECT_URL": "the console needs a host name or a port of its own, and does not run below a path",
     "NOTIFY_.*": "no events are sent; define a webhook with `dynafs target set`",
     "AUDIT_.*": "each node keeps an audit log; see `dynafs audit`",
     "LOGGER_.*": "the log goes to standard error",
@@ -32,6 +32,8 @@ IGNORED = {
     "UPDATE": "dynafs never looks for updates",
     ".*": "dynafs has no equivalent, or the name is misspelled",
 }
+#: {prefix of a provider's variables: what follows it in those that turn one on}
+_PROVIDERS = {"MINIO_IDENTITY_OPENID_": "CONFIG_URL|JWKS_URL", "MINIO_IDENTITY_LDAP_": "SERVER_ADDR"}
 OFF = ("off", "false", "no", "0", "disabled")
 _ON = re.compile(r"""["']?(on|t|true|yes|1|enabled?)["']?\s*(#.*)?""", re.IGNORECASE)
 #: Kubernetes defines these for each service whose name begins with minio.
@@ -46,6 +48,10 @@ def read_variable_file(found: Translation) -> None:
         return
     try:
         lines = read_text(Path(file)).splitlines()
+    except FileNotFoundError:
+        found.ignore(source, f"{file} does not exist")
+        found.lacks_file = True
+        return
     except OSError as error:
         found.problems.add(source, f"{file} cannot be read: {reason_of(error)}")
         return
@@ -76,6 +82,7 @@ def judge_the_rest(found: Translation) -> None:
     if is_turned_off(found, "MINIO_API_ROOT_ACCESS"):
         advice = "start with `dynafs serve`, and revoke the first key with `dynafs key revoke`"
         found.problems.add("MINIO_API_ROOT_ACCESS", f"cannot be ignored safely; {advice}")
+    _ignore_idle_providers(found)
     for name, value in sorted(found.left.items()):
         if _OF_SERVICES.fullmatch(name):
             continue
@@ -83,6 +90,16 @@ def judge_the_rest(found: Translation) -> None:
             found.problems.add(name, f"cannot be ignored safely; {advice}")
         else:
             found.ignore(name, "it protects nothing with this value" if advice else _first_match(IGNORED, name))
+
+
+def _ignore_idle_providers(found: Translation) -> None:
+    """A provider is on if it has an address, unless the switch with the same suffix turns it off."""
+    for prefix, addresses in _PROVIDERS.items():
+        suffixes = [one[2] for name in found.left if (one := re.fullmatch(f"{prefix}({addresses})(.*)", name))]
+        if all(found.left.get(f"{prefix}ENABLE{suffix}", "on").lower() in OFF for suffix in suffixes):
+            for name in sorted(name for name in found.left if name.startswith(prefix)):
+                found.take(name)
+                found.ignore(name, "its provider is not turned on")
 
 
 def _first_match(table: dict[str, str], name: str) -> str:
