@@ -16,12 +16,29 @@ RUN python -m pip wheel --no-deps --no-build-isolation --wheel-dir /wheels .
 RUN python -m pip install --no-cache-dir --no-index --find-links /wheels --root /installed --ignore-installed \
     --no-warn-script-location "dynafs[s3,mirror]"
 
+# MinIO's client, for the target minio alone. apt verifies Debian 13's package by the keys that the base has.
+# The pattern fixes the release, and admits Debian's fixes and rebuilds, which replace their predecessors in the archive.
+FROM ${BASE} AS client
+WORKDIR /client
+RUN rm -f /etc/apt/sources.list.d/* \
+    && echo 'deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian trixie main' \
+    > /etc/apt/sources.list \
+    && chown _apt . && apt-get update && apt-get download 'minio-client=0.0~20250403-*' \
+    && dpkg-deb --extract minio-client_*.deb . \
+    && dpkg-deb --field minio-client_*.deb > usr/share/doc/minio-client/control
+
 # In place of MinIO's image: docker build --target minio -t dynafs-minio .
 # It runs as root, since Docker makes missing bind mounts as root. `user:` works on a directory of that user.
 FROM ${BASE} AS minio
-# Health checks call curl. Start scripts expect sh to be bash, as in: sh -c 'mkdir -p /data/{a,b} && ...'
-RUN apt-get update && apt-get install --yes --no-install-recommends curl && rm -r /var/lib/apt/lists/* \
+LABEL org.opencontainers.image.licenses="Apache-2.0 AND AGPL-3.0-or-later" \
+    org.opencontainers.image.description="dynafs (Apache-2.0) with MinIO's client (AGPL-3.0-or-later) from Debian 13, \
+whose source is at https://snapshot.debian.org/package/minio-client/"
+# Health checks call curl or wget. Start scripts expect sh to be bash, as in: sh -c 'mkdir -p /data/{a,b} && ...'
+RUN apt-get update && apt-get install --yes --no-install-recommends curl wget && rm -r /var/lib/apt/lists/* \
     && ln -sf bash /bin/sh
+# The client takes its name in messages from that of its file. `control` names the versions of all its sources.
+COPY --from=client /client/usr/bin/minio-client /usr/libexec/mc
+COPY --from=client /client/usr/share/doc/minio-client /usr/share/doc/minio-client
 COPY --from=build /installed /
 COPY configs/minio-image/ /usr/bin/
 VOLUME /data

@@ -1,25 +1,20 @@
-"""The image's `mc` against a real node, beside MinIO's client, and against a store that is not ready."""
+"""The image's `mc`, which ends in MinIO's client, against a real node and against a store that is not ready."""
 
 import asyncio
-import io
 import json
-import os
 import re
 import stat
-from itertools import product
 
 import pytest
 import pytest_asyncio
 from aiohttp import ClientSession, web
 from aiohttp.test_utils import RawTestServer
 
-from dynafs.cli import terminal
-from dynafs.cli.minio.mc import commands, store
-from dynafs.cli.minio.mc.usage import _INSTEAD
+from dynafs.cli.minio.mc import waiting
+from tests.support.minio_image import Image
 from tests.support.other_stores import _program, running_minio
 from tests.support.ports import free_port
 from tests.support.s3.servers import SECRET, shared_server, start_s3
-from tools.reference.commands import commands_page
 
 __all__ = ["start_s3"]
 
@@ -29,23 +24,23 @@ ALL_RIGHTS = {"*": ("admin",)}
 
 
 @pytest.fixture
-def mc(tmp_path, monkeypatch):
-    """Return a function that runs a command line, and returns its exit code, output and errors."""
-    for name in [name for name in os.environ if name.startswith(("MC_", "DYNAFS_MC_"))]:
-        monkeypatch.delenv(name)
+def image(tmp_path):
+    made = Image(tmp_path)
+    made.add_client()
     for name in ("HOME", "TMPDIR"):
         (tmp_path / name).mkdir()
-        monkeypatch.setenv(name, str(tmp_path / name))
-    monkeypatch.setattr(store, "PAUSE_S", 0.001)
+        made.variables[name] = str(tmp_path / name)
+    return made
+
+
+@pytest.fixture
+def mc(image):
+    """Return a function that runs a command line, and returns its exit code, output and errors."""
 
     async def run(line):
-        # The node in this process logs to the standard streams.
-        for screen in (terminal.out, terminal.err):
-            monkeypatch.setattr(screen, "_file", io.StringIO())
-        code = await asyncio.to_thread(commands.main, line.split())
-        out, err = terminal.out.file.getvalue(), terminal.err.file.getvalue()
-        assert SECRET not in out + err
-        return code, out, err
+        done = await asyncio.to_thread(image.run, "mc", *line.split())
+        assert SECRET not in done.stdout + done.stderr
+        return done.returncode, done.stdout, done.stderr
 
     return run
 
@@ -59,14 +54,24 @@ async def node(tmp_path_factory):
 
 
 @pytest.fixture
-def s3(node, monkeypatch, mc):
+def s3(node, image):
     """Return a client of the node, which is also the alias `store`."""
-    monkeypatch.setenv("MC_HOST_store", node.url.replace("//", f"//root:{SECRET}@"))
+    image.variables["MC_HOST_store"] = node.url.replace("//", f"//root:{SECRET}@")
     return node.s3
 
 
 def names_in(listing):
     return [line.split()[-1] for line in listing.splitlines()]
+
+
+def plain(element):
+    """Return an element of a policy in one of its equivalent forms."""
+    match element:
+        case [only] | {"AWS": only}:
+            return plain(only)
+        case dict():
+            return {name: plain(value) for name, value in element.items() if value}
+    return element
 
 
 async def anonymous_access(url, bucket, folder):
@@ -86,7 +91,6 @@ async def anonymous_access(url, bucket, folder):
     return " ".join(allowed)
 
 
-@everyday
 @shares_node
 @pytest.mark.parametrize(
     "script",
@@ -104,7 +108,7 @@ async def test_start_script_makes_buckets_and_opens_one(node, mc, own_bucket, sc
     targets = f"my_s3/{own_bucket} my_s3/{own_bucket}-b"
     for line in [*script.split(";"), "ready my_s3"]:
         code, out, err = await mc(line.format(url=node.url, secret=SECRET, bucket=own_bucket, targets=targets))
-        assert (code, err, bool(out)) == (0, "", "-q" not in line)
+        assert (code, err) == (0, ""), out
     assert {f"{own_bucket}/", f"{own_bucket}-b/"} <= set(names_in((await mc("ls my_s3"))[1]))
     location = (await node.s3.get_bucket_location(Bucket=own_bucket))["LocationConstraint"]
     assert location == ("eu-west-1" if "--region" in script else None)
@@ -113,7 +117,6 @@ async def test_start_script_makes_buckets_and_opens_one(node, mc, own_bucket, sc
     assert await anonymous_access(node.url, f"{own_bucket}-b", "") == ""
 
 
-@everyday
 @shares_node
 async def test_alias_is_set_only_once_the_store_accepts_the_key(node, mc):
     for words in (
@@ -123,57 +126,56 @@ async def test_alias_is_set_only_once_the_store_accepts_the_key(node, mc):
     ):
         assert (await mc(f"alias set a {words}"))[0] == 1
     assert (await mc(f"alias set a {node.cluster.url()} root {SECRET}"))[0] == 1
-    code, _, err = await mc("ls a")
-    assert (code, "no alias a" in err) == (1, True)
+    assert (await mc("ls a"))[0] == 1
     assert (await mc(f"alias set a {node.url} limited {SECRET}"))[0] == 0
     assert (await mc(f"alias set a http://127.0.0.1:{free_port()} root {SECRET} --api S3v4"))[0] == 0
 
 
-@everyday
 @shares_node
 @pytest.mark.parametrize("place", ["HOME", "TMPDIR"])
-async def test_aliases_are_private_and_leave_the_real_configuration_alone(node, mc, tmp_path, monkeypatch, place):
-    real = tmp_path / "HOME/.mc/config.json"
-    real.parent.mkdir()
-    real.write_text("mine")
+async def test_aliases_are_private_with_any_home(node, mc, tmp_path, image, place):
     if place == "TMPDIR":
-        monkeypatch.setenv("HOME", str(tmp_path / "missing"))
+        image.variables["HOME"] = str(tmp_path / "missing")
     for name, key in (("a", "limited"), ("b", "limited"), ("a", "root")):
         assert (await mc(f"alias set {name} {node.url} {key} {SECRET}"))[0] == 0
-    assert [(await mc(f"mb -p {name}/of-{name}"))[0] for name in "ab"] == [0, 1]
-    files = [path for path in tmp_path.rglob("*") if path.is_file() and path != real]
-    assert [(path.parent.parent.name, stat.S_IMODE(path.stat().st_mode)) for path in files] == [(place, 0o600)] * 2
-    assert real.read_text() == "mine"
-    files[0].parent.chmod(0o777)
-    for line in ("ls a", f"alias set a {node.url} root {SECRET}"):
-        code, _, err = await mc(line)
-        assert (code, "other users" in err) == (1, True)
+    assert [(await mc(f"mb -p {name}/of-{name}-{place.lower()}"))[0] for name in "ab"] == [0, 1]
+    [file] = tmp_path.rglob("config.json")
+    assert (file.parent.parent.name, stat.S_IMODE(file.stat().st_mode)) == (place, 0o600)
 
 
-@everyday
+async def test_aliases_that_are_set_at_once_are_all_kept_and_none_is_public(mc):
+    names = [f"a{number}" for number in range(8)]
+    url = f"http://127.0.0.1:{free_port()}"
+    await asyncio.gather(*(mc(f"alias set {name} {url} root {SECRET} --api S3v4") for name in names))
+    assert [(await mc(f"alias rm {name}"))[0] for name in names] == [0] * len(names)
+    assert "://" not in (await mc("alias list"))[1]
+
+
 @shares_node
-async def test_variable_overrides_the_alias_and_other_variables_have_no_effect(node, s3, mc, own_bucket, monkeypatch):
-    monkeypatch.setenv("AWS_PROFILE", "missing")
-    monkeypatch.setenv("http_proxy", f"http://127.0.0.1:{free_port()}")
+async def test_secret_may_begin_with_a_dash_and_the_folder_may_be_named(node, s3, mc, own_bucket, tmp_path):
+    assert (await mc(f"--config-dir {tmp_path}/own alias set a {node.url} --api S3v4 -- root -dashed-secret"))[0] == 0
+    assert "-dashed-secret" in (await mc(f"-C {tmp_path}/own alias list a"))[1]
+    assert (await mc("alias list a"))[0] == 1
+
+
+@shares_node
+async def test_variable_overrides_the_alias_and_other_variables_have_no_effect(node, s3, mc, own_bucket, image):
+    image.variables["AWS_PROFILE"] = "missing"
     assert (await mc(f"alias set store {node.url} limited {SECRET}"))[0] == 0
     assert (await mc(f"mb store/{own_bucket}"))[0] == 0
-    for broken in (f"http://root:{SECRET}", f"root:{SECRET}@host", node.url.replace("//", f"//a:b:{SECRET}\r@")):
-        monkeypatch.setenv("MC_HOST_store", broken)
-        assert (await mc("ls store"))[0] == 2
 
 
-@everyday
 @shares_node
 async def test_mb_fails_for_an_existing_bucket_but_makes_the_others(s3, mc, own_bucket):
     assert (await mc(f"mb store/{own_bucket}"))[0] == 0
-    code, out, err = await mc(f"mb store/{own_bucket} store/Not_Valid store/ other/a store/{own_bucket}-b")
-    assert (code, out, len(err.splitlines())) == (1, f"Made store/{own_bucket}-b.\n", 4)
+    code, out, err = await mc(f"mb store/{own_bucket} store/Not_Valid store/{own_bucket}-b")
+    assert (code, len(out.splitlines()), len(err.splitlines())) == (1, 1, 2)
+    await s3.head_bucket(Bucket=f"{own_bucket}-b")
     assert (await mc(f"mb --ignore-existing store/{own_bucket} store/{own_bucket}-b"))[0] == 0
     assert (await mc(f"mb store/{own_bucket}/folder"))[0] == 0
     assert names_in((await mc(f"ls store/{own_bucket}"))[1]) == ["folder/"]
 
 
-@everyday
 @shares_node
 async def test_ls_shows_one_level_and_fails_for_a_missing_bucket(s3, mc, own_bucket):
     assert (await mc(f"ls store/{own_bucket}"))[:2] == (1, "")
@@ -189,15 +191,11 @@ async def test_ls_shows_one_level_and_fails_for_a_missing_bucket(s3, mc, own_buc
     assert re.fullmatch(r"\[\d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC\] +5B STANDARD inner\n", line)
 
 
-@shares_node
-async def test_ls_follows_pages(s3, mc, own_bucket):
-    await s3.create_bucket(Bucket=own_bucket)
-    keys = [f"{number:04}" for number in range(1001)]
-    await asyncio.gather(*(s3.put_object(Bucket=own_bucket, Key=key) for key in keys))
-    assert names_in((await mc(f"ls store/{own_bucket}"))[1]) == keys
+async def test_mb_without_an_alias_makes_a_folder(mc, tmp_path):
+    assert (await mc("mb -p app"))[0] == 0
+    assert (tmp_path / "app").is_dir()
 
 
-@everyday
 @shares_node
 async def test_level_changes_only_its_own_prefix(node, s3, mc, own_bucket):
     arn = f"arn:aws:s3:::{own_bucket}"
@@ -206,7 +204,7 @@ async def test_level_changes_only_its_own_prefix(node, s3, mc, own_bucket):
         everyone | {"Effect": "Deny", "Resource": f"{arn}/one/*", "Action": "s3:GetObjectVersion"},
         everyone | {"Principal": {"AWS": "limited"}, "Resource": f"{arn}/one/*"},
         everyone | {"Resource": f"{arn}/one/*", "Condition": {"StringEquals": {"aws:Referer": "mine"}}},
-        everyone | {"Action": "s3:ListBucketVersions", "Resource": arn},
+        everyone | {"Action": ["s3:GetBucketLocation", "s3:ListBucketVersions"], "Resource": arn},
     ]
     shared = everyone | {"Resource": [f"{arn}/one/*", f"{arn}/two/*"]}
     await s3.create_bucket(Bucket=own_bucket)
@@ -215,15 +213,14 @@ async def test_level_changes_only_its_own_prefix(node, s3, mc, own_bucket):
         await s3.put_object(Bucket=own_bucket, Key=f"{folder}a")
     levels = {"public": "read list write delete", "download": "read list", "none": "", "upload": "write delete"}
     for level, allowed in (levels | {"private": ""}).items():
-        code, _, err = await mc(f"anonymous set {level} store/{own_bucket}/one/")
-        assert (code, "still allow" in err) == (0, not allowed)
+        assert (await mc(f"anonymous set {level} store/{own_bucket}/one/"))[::2] == (0, "")
         found = [await anonymous_access(node.url, own_bucket, folder) for folder in ("one/", "two/", "")]
         assert found == [allowed, "read", ""]
     assert (await mc(f"anonymous set none store/{own_bucket}/two/"))[0] == 0
-    assert json.loads((await s3.get_bucket_policy(Bucket=own_bucket))["Policy"])["Statement"] == others
+    kept = json.loads((await s3.get_bucket_policy(Bucket=own_bucket))["Policy"])["Statement"]
+    assert list(map(plain, kept)) == list(map(plain, others))
 
 
-@everyday
 @shares_node
 async def test_none_removes_a_policy_that_becomes_empty(s3, mc, own_bucket):
     assert (await mc(f"anonymous set none store/{own_bucket}"))[0] == 1
@@ -234,7 +231,6 @@ async def test_none_removes_a_policy_that_becomes_empty(s3, mc, own_bucket):
         await s3.get_bucket_policy(Bucket=own_bucket)
 
 
-@everyday
 @shares_node
 async def test_none_closes_the_listing_of_a_bucket_that_keeps_a_public_prefix(node, s3, mc, own_bucket):
     await s3.create_bucket(Bucket=own_bucket)
@@ -245,38 +241,43 @@ async def test_none_closes_the_listing_of_a_bucket_that_keeps_a_public_prefix(no
     assert [await anonymous_access(node.url, own_bucket, folder) for folder in ("open/", "")] == ["read list", ""]
 
 
-def grants_of(minio, bucket):
-    """Return what a policy allows, however it is divided into statements."""
-    try:
-        statements = json.loads(minio.s3.get_bucket_policy(Bucket=bucket)["Policy"].replace(bucket, "B"))["Statement"]
-    except minio.s3.exceptions.ClientError:
-        return set()
-    grants = set()
-    for one in statements:
-        conditions = [(name, value) for name, tests in one.get("Condition", {}).items() for value in tests["s3:prefix"]]
-        grants.update(product(one["Action"], one["Resource"], conditions or [None]))
-    return grants
+@shares_node
+@pytest.mark.parametrize("spelling", ["policy set {}", "policy {}"])
+async def test_older_policy_command_opens_and_closes(node, s3, mc, own_bucket, spelling):
+    await s3.create_bucket(Bucket=own_bucket)
+    await s3.put_object(Bucket=own_bucket, Key="a")
+    for level, allowed in (("download", "read list"), ("none", "")):
+        assert (await mc(f"{spelling.format(level)} store/{own_bucket}"))[0] == 0
+        assert await anonymous_access(node.url, own_bucket, "") == allowed
 
 
-@pytest.mark.parametrize(
-    "steps",
-    [
-        "download: upload: public: private: public: none:",
-        "download:a upload:a public:a none:a",
-        "public:a/ download:b/ upload:c none:a/ none:c none:b/",
-        "download:a/ download:b/ none: public: upload:a/",
-    ],
-)
-async def test_levels_allow_what_those_of_minios_client_do(minio, mc, monkeypatch, steps):
-    """In the third bucket the clients take turns, as when a policy has come with an old volume."""
-    monkeypatch.setenv("MC_HOST_minio", minio.url.replace("//", f"//{minio.key_id}:{minio.secret}@"))
-    theirs, ours, mixed = (minio.new_bucket() for _ in range(3))
-    for number, step in enumerate(steps.split()):
-        level, _, prefix = step.partition(":")
-        for bucket, is_ours in ((theirs, False), (ours, True), (mixed, number >= 2)):
-            line = f"anonymous set {level} minio/{bucket}/{prefix}"
-            assert (await mc(line))[0] == 0 if is_ours else minio.mc(*line.split())
-        assert grants_of(minio, ours) == grants_of(minio, mixed) == grants_of(minio, theirs), step
+@pytest.mark.parametrize(("kind", "field"), [("user", "policyName"), ("group", "groupPolicy")])
+async def test_older_admin_script_replaces_adds_and_removes_policies(mc, image, tmp_path, kind, field):
+    statement = {"Effect": "Allow", "Action": ["s3:GetObject"], "Resource": ["arn:aws:s3:::app/*"]}
+    (tmp_path / "own.json").write_text(json.dumps({"Version": "2012-10-17", "Statement": [statement]}))
+    steps = {
+        "set a readwrite": (0, {"readwrite"}),
+        "set a own,readonly": (0, {"own", "readonly"}),
+        "set a readonly,own": (0, {"own", "readonly"}),
+        "set a missing": (1, {"own", "readonly"}),
+        "update a writeonly": (0, {"own", "readonly", "writeonly"}),
+        "unset a readonly": (0, {"own", "writeonly"}),
+    }
+    with running_minio(_program("minio"), tmp_path) as minio:
+        image.variables["MC_HOST_a"] = minio.url.replace("//", f"//{minio.key_id}:{minio.secret}@")
+        for line in (f"user add a app {SECRET}", "group add a app app", "policy add a own own.json"):
+            assert (await mc(f"admin {line}"))[::2] == (0, "")
+        for step, expected in steps.items():
+            code, _, _ = await mc(f"admin policy {step} {kind}=app")
+            held = json.loads((await mc(f"admin {kind} info a app --json"))[1])[field]
+            assert (code, set(held.split(","))) == expected, step
+        assert (await mc(f"admin policy set a own {kind}=nobody"))[0] == 1
+
+
+async def test_restart_needs_no_terminal(mc, image, tmp_path):
+    with running_minio(_program("minio"), tmp_path) as minio:
+        image.variables["MC_HOST_a"] = minio.url.replace("//", f"//{minio.key_id}:{minio.secret}@")
+        assert (await mc("admin service restart a"))[::2] == (0, "")
 
 
 async def test_script_runs_against_a_minio_in_another_region(mc, tmp_path):
@@ -288,7 +289,7 @@ async def test_script_runs_against_a_minio_in_another_region(mc, tmp_path):
         assert names_in((await mc("ls a"))[1]) == ["one/", "two/"]
 
 
-async def test_certificate_is_verified_unless_insecure(start_s3, mc, monkeypatch):
+async def test_certificate_is_verified_unless_insecure(start_s3, mc, image):
     server = await start_s3(has_tls=True)
     await server.client("root", rights=ALL_RIGHTS)
     line = f"alias set a {server.url} root {SECRET}"
@@ -296,19 +297,18 @@ async def test_certificate_is_verified_unless_insecure(start_s3, mc, monkeypatch
     assert (code, "certificate" in err) == (1, True)
     assert (await mc(f"{line} --insecure"))[::2] == (0, "")
     assert (await mc("ls a"))[0] == 1
-    monkeypatch.setenv("SSL_CERT_FILE", str(server.authority))
+    image.variables["SSL_CERT_FILE"] = str(server.authority)
     assert (await mc("ls a"))[0] == 0
 
 
 @pytest.fixture
-async def answers(monkeypatch, mc):
-    """Return a list of the answers that the alias `slow` gives in turn, before it lists one bucket."""
-    waiting = []
+async def store():
+    """Return a store that gives its `answers` in turn, and then lists one bucket."""
 
     async def answer(request):
-        match waiting.pop(0) if waiting else None:
+        match server.answers.pop(0) if server.answers else None:
             case status, code:
-                body = f"<Error><Code>{code}</Code><Message>{len(waiting)} objects are left</Message></Error>"
+                body = f"<Error><Code>{code}</Code><Message>{len(server.answers)} objects are left</Message></Error>"
                 return web.Response(status=status, text=body if code else "")
             case "closed":
                 request.transport.close()
@@ -316,16 +316,28 @@ async def answers(monkeypatch, mc):
         return web.Response(text=f"<ListAllMyBucketsResult>{buckets}</ListAllMyBucketsResult>")
 
     async with RawTestServer(answer) as server:
-        monkeypatch.setenv("MC_HOST_slow", f"http://root:{SECRET}@127.0.0.1:{server.port}")
-        yield waiting
+        server.answers, server.url = [], f"http://127.0.0.1:{server.port}"
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(waiting, "PAUSE_S", 0.001)
+            yield server
+
+
+@pytest.mark.parametrize("line", ["ls slow/", "alias set a {url} root {secret}"])
+async def test_command_begins_after_an_import(mc, image, store, line):
+    image.variables["MC_HOST_slow"] = store.url.replace("//", f"//root:{SECRET}@")
+    store.answers += [(503, "ImportUnderWay")] * 2
+    assert (await mc(line.format(url=store.url, secret=SECRET)))[2].startswith(
+        f"mc: waiting, because {store.url} answers 503 1 objects are left\n"
+    )
+    assert not store.answers
 
 
 @everyday
-async def test_command_waits_for_an_import_and_for_the_start_after_it(mc, answers):
-    answers += [(503, "ImportUnderWay")] * 3 * store.RETRIES_MAX + ["closed", "closed", (503, "SlowDown")]
-    code, out, err = await mc("ls slow")
-    assert (code, names_in(out)) == (0, ["old/"])
-    assert 3 < len(set(re.findall(r"\d+ objects are left", err))) < 20
+async def test_wait_lasts_for_an_import_and_for_the_start_after_it(store, capsys):
+    store.answers += [(503, "ImportUnderWay")] * 3 * waiting.RETRIES_MAX + ["closed", "closed", (503, "SlowDown")]
+    await asyncio.to_thread(waiting.wait_for_store, store.url)
+    assert not store.answers
+    assert 3 < len(set(re.findall(r"\d+ objects are left", capsys.readouterr().err))) < 20
 
 
 @everyday
@@ -338,53 +350,15 @@ async def test_command_waits_for_an_import_and_for_the_start_after_it(mc, answer
         ("closed", "closed", 6),
     ],
 )
-async def test_other_failures_end_the_command(mc, answers, first, then, tries):
-    answers += [first] + [then] * 99
-    assert (await mc("ls slow"))[:2] == (1, "")
-    assert 100 - len(answers) == tries
+async def test_other_failures_end_the_wait(store, first, then, tries):
+    store.answers += [first] + [then] * 99
+    await asyncio.to_thread(waiting.wait_for_store, store.url)
+    assert 100 - len(store.answers) == tries
 
 
 @everyday
-async def test_ready_waits_for_the_probe_or_for_an_answer_of_s3(mc, answers, monkeypatch):
-    monkeypatch.setattr(commands, "READY_TRIES_MAX", 4)
-    for last, code in (((200, ""), 0), ((403, "AccessDenied"), 0), ((503, ""), 1)):
-        answers += ["closed", (503, ""), (404, ""), last]
-        assert ((await mc("ready slow"))[0], answers) == (code, [])
-
-
-@everyday
-@pytest.mark.parametrize(
-    ("line", "advice"),
-    [
-        ("", "dynafs --help"),
-        (SECRET, "dynafs --help"),
-        (f"-q admin user add slow app {SECRET}", "dynafs key create"),
-        ("cp file slow/a", "dynafs put"),
-        ("mirror folder slow/a", "dynafs sync"),
-        ("mb --with-lock slow/a", "dynafs object-lock"),
-        ("mb", "ALIAS/BUCKET"),
-        ("ls -p slow", "dynafs ls"),
-        ("ls /data", "dynafs ls"),
-        (f"ls http://root:{SECRET}@host/a", "dynafs ls"),
-        ("anonymous set-json file slow/a", "dynafs policy"),
-        ("anonymous set everything slow/a", "download|upload"),
-        (f"alias set a http://host {SECRET}", "ALIAS URL KEY SECRET"),
-        (f"alias set a http://host root -{SECRET}", "begins with a dash"),
-        (f"alias set a {SECRET} root http://host", "HOST[:PORT]"),
-        (f"alias set a http://127.0.0.1:99999 root {SECRET}", "HOST[:PORT]"),
-        (f"alias set ../a http://host root {SECRET} --api S3v4", "begins with a letter"),
-        (f"alias set a http://host root half {SECRET}", "S3v4 or S3v2"),
-    ],
-)
-async def test_anything_else_is_refused_with_advice(mc, answers, line, advice):
-    answers.append((500, "Untouched"))
-    code, out, err = await mc(line.replace("host", f"127.0.0.1:{free_port()}"))
-    assert (code, out, len(answers)) == (2, "", 1)
-    assert "not MinIO's client" in err
-    assert advice in err
-
-
-def test_advice_names_commands_that_exist():
-    page = commands_page()
-    for command in re.findall(r"dynafs(?: (?!and|for|or)[a-z-]+)+", " , ".join(_INSTEAD.values())):
-        assert f"`{command}" in page
+async def test_ready_waits_for_the_probe_or_for_an_answer_of_s3(store, monkeypatch):
+    monkeypatch.setattr(waiting, "READY_TRIES_MAX", 4)
+    for last, is_ready in (((200, ""), True), ((403, "AccessDenied"), True), ((503, ""), False)):
+        store.answers += ["closed", (503, ""), (404, ""), last]
+        assert (await asyncio.to_thread(waiting.wait_until_ready, store.url), store.answers) == (is_ready, [])

@@ -36,6 +36,15 @@ def test_wheel_has_no_test_code(names: set[str]) -> None:
         )
 
 
+def test_wheel_has_no_program_and_nothing_under_the_agpl(names: set[str]) -> None:
+    """MinIO's client is only in the Dockerfile's target minio."""
+    for name in sorted(names):
+        if name.startswith("dynafs/"):
+            contents = (ROOT / name).read_bytes()
+            assert not contents.startswith(b"\x7fELF"), name
+            assert b"gnu affero general public license" not in contents.lower(), name
+
+
 def test_wheel_has_types_and_documentation(names: set[str]) -> None:
     """Type checkers of users, and readers without the repository, find what they need."""
     pages = {str(path.relative_to(ROOT)) for path in (ROOT / "dynafs").rglob("*.md")}

@@ -1,80 +1,42 @@
-"""Names for a store and a key. Each has a file of its own, so that calls at the same time lose none."""
+"""The addresses behind the client's aliases."""
 
+import fcntl
+import json
 import os
-import re
-import tempfile
 from pathlib import Path
-from urllib.parse import urlsplit
 
-import msgspec
-
-from dynafs.cli.minio.mc.store import Alias, Failed
-from dynafs.cli.minio.mc.usage import Unsupported
-
-#: The script `mc` sets it to the address of the node in this container.
-NODE_VARIABLE = "DYNAFS_MC_NODE_URL"
-_NAME = re.compile(r"[A-Za-z][\w-]{0,100}", re.ASCII)
-_URL = re.compile(r"https?://([\w.-]+|\[[0-9A-Fa-f:.]+\])(:\d{1,5})?/?", re.ASCII)
-_URL_WITH_KEY = re.compile(r"(?P<scheme>\w+://)(?P<key_id>[^:]*):(?P<secret>[^:]*)(:(?P<token>.*))?@(?P<host>[^@]*)")
+_VARIABLE_PREFIX = "MC_HOST_"
 
 
-def checked_alias(name: str, url: str, key_id: str = "", secret: str = "", token: str = "") -> Alias:
-    """Return an alias. Raises Unsupported."""
-    if not _NAME.fullmatch(name):
-        raise Unsupported("an alias begins with a letter, and has only letters, digits, - and _")
+def prepare(folder: Path, *, keeps_lock: bool) -> None:
+    """Give a new folder a configuration without aliases. keeps_lock: until the client has ended. Raises OSError.
+
+    The client would add `s3` and `play`, which lead to public servers. It also rewrites the whole file to set an alias,
+    so calls at the same time would lose one another's.
+    """
+    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    lock = os.open(folder, os.O_RDONLY)
+    fcntl.flock(lock, fcntl.LOCK_EX)
+    file = folder / "config.json"
+    if not os.path.lexists(file):
+        file.touch(mode=0o600)
+        file.write_text('{"version": "10", "aliases": {}}')
+    if keeps_lock:
+        os.set_inheritable(lock, True)  # noqa: FBT003
+    else:
+        os.close(lock)
+
+
+def addresses(folder: Path) -> dict[str, str]:
+    """Return {alias: its URL, without a key}."""
     try:
-        is_valid = _URL.fullmatch(url) is not None and urlsplit(url).port != 0
-    except ValueError:
-        is_valid = False
-    if not is_valid:
-        raise Unsupported("write the address as http(s)://HOST[:PORT]")
-    # The HTTP client would quote an invalid header in its error.
-    if not (key_id + secret + token).isprintable():
-        raise Unsupported("the key has a line break or another control character")
-    return Alias(url.removesuffix("/"), key_id, secret, token)
-
-
-def find_alias(name: str) -> Alias:
-    """Return the alias from MC_HOST_NAME, from its file, or by default. Raises Failed, Unsupported and OSError."""
-    if not _NAME.fullmatch(name):
-        raise Unsupported("a target begins with an alias, as in local/photos; local files are not supported")
-    if given := os.environ.get(f"MC_HOST_{name}"):
-        if found := _URL_WITH_KEY.fullmatch(given):
-            url = found["scheme"] + found["host"]
-            return checked_alias(name, url, found["key_id"], found["secret"], found["token"] or "")
-        return checked_alias(name, given)
-    file = _folder() / name
-    if os.path.lexists(file):
-        _check_is_private(file.parent)
-        try:
-            return msgspec.json.decode(file.read_bytes(), type=Alias)
-        except (msgspec.DecodeError, UnicodeDecodeError):
-            raise Failed(f"{file} is damaged; set the alias again") from None
-    if name == "local" and (url := os.environ.get(NODE_VARIABLE)):
-        return Alias(url)
-    raise Failed(f"there is no alias {name}; set it with: mc alias set {name} URL KEY SECRET")
-
-
-def save_alias(name: str, alias: Alias) -> None:
-    """Replace the file of an alias; only its owner can read it. Raises Failed and OSError."""
-    folder = _folder()
-    folder.mkdir(mode=0o700, exist_ok=True)
-    _check_is_private(folder)
-    with tempfile.NamedTemporaryFile(dir=folder, prefix=".", delete=False) as draft:
-        draft.write(msgspec.json.encode(alias))
-    Path(draft.name).replace(folder / name)
-
-
-def _folder() -> Path:
-    """Not `.mc`, which may belong to MinIO's client. The script `mc` has the same rule."""
-    home = os.environ.get("HOME", "")
-    # Docker gives a user that the image does not know the home directory /.
-    parent = home if os.access(home, os.W_OK) else os.environ.get("TMPDIR") or "/tmp"  # noqa: S108
-    return Path(parent, f".dynafs-mc-{os.getuid()}")
-
-
-def _check_is_private(folder: Path) -> None:
-    """In a shared directory, another user could have made the folder to redirect our requests."""
-    status = folder.lstat()
-    if status.st_uid != os.getuid() or status.st_mode & 0o022:
-        raise Failed(f"other users can change {folder}; set HOME to a directory of this user")
+        stored = json.loads((folder / "config.json").read_bytes())["aliases"]
+        found = {name: alias["url"] for name, alias in stored.items()}
+    except (OSError, ValueError, LookupError, TypeError, AttributeError):
+        # The client says what is wrong with the file, or converts one of an older release.
+        found = {}
+    for name, value in os.environ.items():
+        if name.startswith(_VARIABLE_PREFIX):
+            scheme, _, rest = value.partition("://")
+            found[name.removeprefix(_VARIABLE_PREFIX)] = f"{scheme}://{rest.rpartition('@')[2]}"
+    return found

@@ -1,181 +1,119 @@
-"""The commands, and how they end."""
+"""The steps before the client runs, and the few commands that need more than another spelling."""
 
 import json
-import warnings
-from collections.abc import Callable
-from xml.sax.saxutils import escape
+import os
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from typing import NoReturn
 
-from urllib3.exceptions import InsecureRequestWarning
+from dynafs.cli.minio.mc import aliases
+from dynafs.cli.minio.mc.spelling import Call, parse
+from dynafs.cli.minio.mc.waiting import URL, wait_for_store, wait_until_ready
 
-from dynafs.cli.minio.mc.aliases import checked_alias, find_alias, save_alias
-from dynafs.cli.minio.mc.anonymous import LEVELS, as_list, is_public, with_access
-from dynafs.cli.minio.mc.listing import lines_of
-from dynafs.cli.minio.mc.store import DEFAULT_REGION, Alias, Failed, Store, pause
-from dynafs.cli.minio.mc.usage import SUPPORTED, Call, Unsupported, instead_of, parse
-from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, message_of
-from dynafs.cli.terminal import err, out
-
-READY_TRIES_MAX = 300
-_IDENTITY = "This mc belongs to dynafs, and is not MinIO's client."
-_POLICY = {"policy": ""}
+#: The script `mc` sets these: MinIO's client, and the address of the node in this container.
+CLIENT_VARIABLE = "DYNAFS_MC_CLIENT"
+NODE_VARIABLE = "DYNAFS_MC_NODE_URL"
+_FOLDER_VARIABLE = "MC_CONFIG_DIR"
 
 
-def main(words: list[str]) -> int:
-    """Run a command line, and return its exit code."""
-    warnings.simplefilter("ignore", InsecureRequestWarning)
-    try:
-        call = parse(words)
-        # As scripts expect, a target that fails does not hold back the next one.
-        return max(_attempt(call, target) for target in _targets_of(call))
-    except Unsupported as error:
-        err.say(f"mc: {error}")
-        err.say(f"{_IDENTITY} {SUPPORTED}")
-        err.say(
-            f"In the server's container, use {instead_of(words)}. MinIO's client works from a container of its own."
-        )
-        return EXIT_USAGE
+def main(words: list[str]) -> NoReturn:
+    """Run a command line. Raises OSError."""
+    call = parse(words)
+    folder = Path(call.value("config-dir", "C") or os.environ[_FOLDER_VARIABLE])
+    os.environ[_FOLDER_VARIABLE] = str(folder)
+    is_about_aliases = (call.command.split() + call.arguments)[:1] == ["alias"]
+    if not is_about_aliases and "local" not in aliases.addresses(folder):
+        os.environ["MC_HOST_local"] = os.environ.get(NODE_VARIABLE) or "http://localhost:9000"  # noqa: SIM112
+    known = {} if is_about_aliases else aliases.addresses(folder)
+    urls = _stores_in(call, known)
+    if call.command == "ready" and urls and all(name in ("insecure", "quiet", "q") for name, _ in call.flags):
+        _report_readiness(urls[0])
+    for url in urls:
+        wait_for_store(url)
+    aliases.prepare(folder, keeps_lock=is_about_aliases)
+    match call.command:
+        case "mb" if not call.has("p", "ignore-existing"):
+            _make_new_buckets(call, known)
+        case "ls":
+            # The client takes an alias that was never set for the beginning of a file's name, and succeeds.
+            call.arguments[:] = [one if "/" in one or os.path.lexists(one) else f"{one}/" for one in call.arguments]
+        case "admin policy set" if call.has("user", "group"):
+            _replace_policies(call)
+        case "admin service restart" if not _has_terminal():
+            call.flags.append(("json", None))
+    # Python ignores this signal, and the client would inherit that.
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+    client = os.environ[CLIENT_VARIABLE]
+    os.execv(client, [client, *(call.words() if call.command else words)])  # noqa: S606
 
 
-def _targets_of(call: Call) -> list[str]:
-    match call.command, call.arguments:
-        case "mb" | "ls", [_, *_]:
-            return call.arguments
-        case "ready", [target]:
-            return [target]
-        case "anonymous set" | "policy set", [level, target] if level in LEVELS:
-            return [target]
-        case "alias set" | "config host add", [name, _, _, _] | [name, _, _, _, _]:
-            return [name]
-    raise Unsupported(f"write: mc {call.command} {_COMMANDS[call.command][1]}")
+def _stores_in(call: Call, known: dict[str, str]) -> list[str]:
+    """Return the addresses to which the client is going to send requests."""
+    # Scripts that name an API may run before the store has started, since the client then does not ask it.
+    if call.command == "alias set" and not call.has("api"):
+        urls = call.arguments[1:2]
+    else:
+        # A later word without a slash is more likely a user or a secret than an alias.
+        targets = [word for word in call.arguments if word.partition("/")[0] in known]
+        urls = [known[word.partition("/")[0]] for word in targets if word == targets[0] or "/" in word]
+    return list(filter(URL.fullmatch, dict.fromkeys(urls)))
 
 
-def _attempt(call: Call, target: str) -> int:
-    try:
-        confirmation = _COMMANDS[call.command][0](call, target)
-    except BrokenPipeError:
-        raise
-    except (Failed, OSError) as error:
-        err.say(f"mc: {call.command} {target}: {message_of(error) if isinstance(error, OSError) else error}")
-        return EXIT_REFUSED
-    if confirmation and not call.flags.keys() & {"quiet", "q"}:
-        out.say(confirmation)
-    return 0
+def _report_readiness(url: str) -> NoReturn:
+    """The client would wait without end, also for a store that lacks MinIO's probe."""
+    if not wait_until_ready(url):
+        sys.exit(f"mc: the store at {url} has not become ready")
+    sys.stdout.write(f"The store at {url} is ready.\n")
+    sys.exit(0)
 
 
-def _store(call: Call, alias: Alias) -> Store:
-    return Store(alias, is_insecure="insecure" in call.flags, region=call.flags.get("region", ""))
-
-
-def _locate(call: Call, target: str, *, needs_bucket: bool) -> tuple[Store, str, str]:
-    """Return the store, the bucket and the prefix of ALIAS/BUCKET/PREFIX."""
-    name, _, path = target.partition("/")
-    bucket, _, prefix = path.partition("/")
-    alias = find_alias(name)
-    if (not bucket and (needs_bucket or prefix)) or bucket in (".", ".."):
-        raise Failed("name a bucket, as in ALIAS/BUCKET")
-    return _store(call, alias), bucket, prefix
-
-
-def _set_alias(call: Call, name: str) -> str:
-    alias = checked_alias(*call.arguments[:4])
-    # Older scripts give the signature version as a fifth argument.
-    api = call.flags.get("api") or "".join(call.arguments[4:])
-    if api.lower() not in ("", "s3v4", "s3v2"):
-        raise Unsupported("the API is S3v4 or S3v2")
-    # MinIO's client asks the store only for its API, so scripts that name one may run before the store has started.
-    if not api:
-        try:
-            _store(call, alias).document("ListAllMyBucketsResult", "")
-        except Failed as error:
-            # A valid key may lack the permission to list buckets.
-            if error.code != "AccessDenied":
-                raise
-    save_alias(name, alias)
-    return f"The alias {name} stands for {alias.url}. {_IDENTITY}"
-
-
-def _make_bucket(call: Call, target: str) -> str:
-    store, bucket, folder = _locate(call, target, needs_bucket=True)
-    is_new = not _exists(store, bucket) and _create(store, bucket, call.flags.get("region") or DEFAULT_REGION)
-    if folder:
-        store.request("PUT", f"{bucket}/{folder.removesuffix('/')}/")
-    elif not is_new and not call.flags.keys() & {"p", "ignore-existing"}:
-        raise Failed("the bucket exists already; --ignore-existing accepts that")
-    return f"Made {target}." if is_new or folder else f"{target} exists already."
-
-
-def _exists(store: Store, bucket: str) -> bool:
+def _make_new_buckets(call: Call, known: dict[str, str]) -> None:
     """Unlike MinIO, dynafs and Amazon let the owner create a bucket again, but scripts tell a first start by that."""
+    existing = []
+    for target in call.arguments:
+        alias, _, bucket = target.removesuffix("/").partition("/")
+        if alias in known and bucket and "/" not in bucket:
+            # Under a prefix that nobody uses, a large bucket is listed as fast as an empty one.
+            listing = _ask(call, "ls", f"{alias}/{bucket}/.dynafs-mc/")
+            existing += [] if listing.returncode else [target]
+    if not existing:
+        return
+    if others := [target for target in call.arguments if target not in existing]:
+        _run(call._replace(arguments=others))
+    sys.exit(f"mc: you already own the bucket {', '.join(existing)}; it exists, which --ignore-existing accepts")
+
+
+def _replace_policies(call: Call) -> NoReturn:
+    """`attach` alone would leave a user the permissions that the script means to take away."""
+    alias, *wanted = call.arguments
+    kind = "user" if call.has("user") else "group"
+    before = _ask(call, f"admin {kind} info", alias, call.value(kind) or "")
+    if before.returncode:
+        sys.exit(f"mc: cannot read the policies of the {kind}: {(before.stdout + before.stderr).strip()}")
+    held = json.loads(before.stdout).get("policyName" if kind == "user" else "groupPolicy", "").split(",")
+    for verb, policies in (("attach", set(wanted) - set(held)), ("detach", set(held) - {"", *wanted})):
+        if policies and (code := _run(Call(f"admin policy {verb}", [alias, *sorted(policies)], call.flags))):
+            sys.exit(code)
+    sys.exit(0)
+
+
+def _run(call: Call) -> int:
+    return subprocess.call([os.environ[CLIENT_VARIABLE], *call.words()])  # noqa: S603
+
+
+def _ask(call: Call, command: str, *arguments: str) -> subprocess.CompletedProcess[str]:
+    """Run another command, which reaches the store as the call does, and keep its JSON."""
+    flags = [flag for flag in call.flags if flag[0] in ("insecure", "resolve")]
+    words = Call(command, list(arguments), [*flags, ("json", None)]).words()
+    return subprocess.run([os.environ[CLIENT_VARIABLE], *words], capture_output=True, text=True, check=False)  # noqa: S603
+
+
+def _has_terminal() -> bool:
+    """Without one, the client cannot show its progress, and fails."""
     try:
-        store.document("LocationConstraint", bucket, {"location": ""})
-    except Failed as error:
-        if error.code not in ("NoSuchBucket", "AccessDenied"):
-            raise
+        os.close(os.open("/dev/tty", os.O_RDONLY))
+    except OSError:
         return False
     return True
-
-
-def _create(store: Store, bucket: str, region: str) -> bool:
-    """Return whether the bucket is new."""
-    location = f"<LocationConstraint>{escape(region)}</LocationConstraint>"
-    document = f"<CreateBucketConfiguration>{location}</CreateBucketConfiguration>"
-    try:
-        store.request("PUT", bucket, body=b"" if region == DEFAULT_REGION else document.encode())
-    except Failed as error:
-        if error.code not in ("BucketAlreadyOwnedByYou", "BucketAlreadyExists"):
-            raise
-        return False
-    return True
-
-
-def _set_access(call: Call, target: str) -> str:
-    store, bucket, prefix = _locate(call, target, needs_bucket=True)
-    level = call.arguments[0]
-    try:
-        policy = json.loads(store.request("GET", bucket, _POLICY))
-    except Failed as error:
-        if error.code != "NoSuchBucketPolicy":
-            raise
-        policy = {"Version": "2012-10-17", "Statement": []}
-    except ValueError:
-        raise Failed("the response is no policy; check the port") from None
-    before = as_list(policy["Statement"])
-    after = with_access(before, bucket, prefix, level)
-    if after and after != before:
-        store.request("PUT", bucket, _POLICY, json.dumps(policy | {"Statement": after}, separators=(",", ":")).encode())
-    elif before and not after:
-        store.request("DELETE", bucket, _POLICY)
-    if not LEVELS[level] and any(map(is_public, after)):
-        err.say(f"mc: other statements in the policy of {bucket} still allow requests without a key")
-    return f"Anonymous access to {target} is set to {level}."
-
-
-def _list(call: Call, target: str) -> str:
-    for line in lines_of(*_locate(call, target, needs_bucket=False)):
-        out.say(line)
-    return ""
-
-
-def _wait_until_ready(call: Call, target: str) -> str:
-    # With a signature, the probe would be a read in the bucket `minio`.
-    store = _store(call, Alias(find_alias(target.removesuffix("/")).url))
-    for tries in range(READY_TRIES_MAX):
-        try:
-            store.request_once("GET", "minio/health/cluster")
-        except Failed as error:
-            # A store that has no such probe is ready once it answers as S3.
-            if error.code not in ("AccessDenied", "NoSuchBucket", "NoSuchKey"):
-                pause(tries, error)
-                continue
-        return f"The store at {store.alias.url} is ready."
-    raise Failed(f"the store is not ready after {READY_TRIES_MAX} tries")
-
-
-#: {command: (a function that handles one target and returns a confirmation, the arguments)}
-_COMMANDS: dict[str, tuple[Callable[[Call, str], str], str]] = {
-    **dict.fromkeys(("alias set", "config host add"), (_set_alias, "ALIAS URL KEY SECRET")),
-    **dict.fromkeys(("anonymous set", "policy set"), (_set_access, f"{'|'.join(LEVELS)} ALIAS/BUCKET[/PREFIX]")),
-    "mb": (_make_bucket, "ALIAS/BUCKET..."),
-    "ls": (_list, "ALIAS[/BUCKET[/PREFIX]]..."),
-    "ready": (_wait_until_ready, "ALIAS"),
-}
