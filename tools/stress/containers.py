@@ -2,10 +2,13 @@
 """Build the unmodified Dockerfile and run the compose cluster, with TLS and secrets in files: PUT, GET, what containers
 may not do, kill -9 of a container's process, `docker stop`, two more containers that join, and come back at each
 other's address. Then build the target minio, and run Compose files that were written for MinIO on it and on the real
-MinIO, and the recipe that copies an old volume (minio_compose).
+MinIO, the recipe that copies an old volume, small inputs of deployments, and the switch from a running MinIO
+(minio_compose).
 
     tools/dev stress containers [--keep] [--local-base]
     tools/dev stress containers --only minio           or `cluster`, or some checks of minio: --only tls move
+    tools/dev stress containers --only inputs switch   or `files`: a group of those checks
+    tools/dev stress containers --only ordinary        only what the ordinary image contains
     tools/dev stress containers --minio-image IMAGE    the checks of minio on an image that your own daemon has
 
 Needs root on Debian. Runs a private docker daemon, with its own data and in its own namespaces: the host's firewall,
@@ -34,7 +37,7 @@ from collections.abc import Callable, Sequence
 from ipaddress import IPv4Address
 from pathlib import Path
 
-from tools.stress.minio_compose.checks import CHECKS, check_image
+from tools.stress.minio_compose.checks import CHECKS, SELECTIONS, agpl_files, check_image
 from tools.stress.minio_compose.engine import real_programs
 from tools.stress.private_network import RUN, run_in_private_network
 from tools.stress.progress import check, print_step
@@ -339,11 +342,16 @@ def check_layers(docker: Docker, image: str) -> None:
     check(f"the layers of {image} hold {dead_mb:.0f} MB of removed files", dead_mb < DEAD_MB_MAX)
 
 
-def check_cluster(docker: Docker) -> None:
+def check_ordinary_image(docker: Docker) -> None:
     docker.run("docker", "build", "--network", "host", "-t", "dynafs:latest", str(ROOT))
     user = docker.run("docker", "inspect", "-f", "{{.Config.User}}", "dynafs:latest").strip()
     check("docker build of the unmodified Dockerfile gives the unprivileged image", user == "dynafs")
     check_layers(docker, "dynafs:latest")
+    found = agpl_files(docker.run, "dynafs:latest")
+    check(f"it has nothing under the AGPL {found}".strip(), not found)
+
+
+def check_cluster(docker: Docker) -> None:
     copy_configs()
     # A run that was killed leaves its containers and volumes.
     docker.compose("--profile", "more", "down", "-v", "-t", "0")
@@ -361,6 +369,8 @@ def build_and_exercise(parts: Sequence[str], *, is_local: bool) -> None:
         docker.start()
         print_step("private dockerd is up")
         import_base(docker, is_local=is_local)
+        if "ordinary" in parts or "cluster" in parts:
+            check_ordinary_image(docker)
         if "cluster" in parts:
             check_cluster(docker)
         if names := minio_checks(parts):
@@ -374,14 +384,16 @@ def build_and_exercise(parts: Sequence[str], *, is_local: bool) -> None:
 
 
 def minio_checks(parts: Sequence[str]) -> list[str]:
-    return [name for name in CHECKS if name in parts or "minio" in parts]
+    chosen = {name for part in parts for name in SELECTIONS.get(part, [part])}
+    return [name for name in CHECKS if name in chosen]
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--keep", action="store_true", help="keep the daemon's data for a faster next run")
     parser.add_argument("--local-base", action="store_true", help="make a stand-in for the base image")
-    parser.add_argument("--only", nargs="+", choices=[*PARTS, *CHECKS], default=PARTS, help="run only these parts")
+    parts = ["ordinary", "cluster", *SELECTIONS, *CHECKS]
+    parser.add_argument("--only", nargs="+", choices=parts, default=PARTS, metavar="PART", help=", ".join(parts))
     parser.add_argument("--minio-image", metavar="IMAGE", help="build nothing, and check this image of your own daemon")
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     arguments = parser.parse_args()

@@ -3,7 +3,8 @@
 Each file but Bitnami's also runs on the real MinIO, with only the image changed, which shows that it is fair. It has
 three services: `minio`, `init`, which runs the real mc, and `app`, which runs `application`.
 
-`engine` drives Docker and Compose, and `checks` says what has to hold.
+`engine` drives Docker and Compose, and `checks` says what has to hold. `inputs` and `switch` have further checks, which
+run single containers in a `group`.
 
 MinIO's program replaces ours in a copy of the image, so the entry point and the default command are ours on both sides.
 The files cover:

@@ -2,20 +2,21 @@
 
 import secrets
 import subprocess
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
 from tools.stress.minio_compose.engine import Engine, Project, engine_with
+from tools.stress.minio_compose.group import FINGERPRINT
+from tools.stress.minio_compose.inputs import INPUTS, check_input, check_no_key
+from tools.stress.minio_compose.switch import check_late_upload, check_preparation, check_rolling
 from tools.stress.progress import check
 
 FILES = Path(__file__).with_name("files")
 RECIPE = Path(__file__).parents[3] / "configs/compose.from-minio.yaml"
-FINGERPRINT = (
-    "find . -mindepth 1 -name .dynafs -prune -o -printf '%p %m %u %T@\\n' | sort; "
-    "find . -name .dynafs -prune -o -type f -exec sha256sum {} + | sort"
-)
+CLIENT_FILES = {"/usr/libexec/mc", "/usr/share/doc/minio-client/copyright"}
 #: As they name themselves in the header Server.
 DYNAFS, MINIO = "dynafs", "MinIO"
 
@@ -135,7 +136,25 @@ def check_move(engine: Engine) -> None:
                 _use(project, store, "read", text)
 
 
-CHECKS: Mapping[str, Callable[[Engine], None]] = {
+def check_licence(engine: Engine) -> None:
+    """The image has MinIO's client, and names its licence and its source."""
+    labels = engine.run("docker", "inspect", "-f", "{{json .Config.Labels}}", engine.image)
+    check("the labels name the client's licence and source", "AGPL-3.0" in labels and "package/minio-client" in labels)
+    check(
+        "the client and its licence are all that is under the AGPL",
+        set(agpl_files(engine.run, engine.image).split()) == CLIENT_FILES,
+    )
+    check("`mc --version` names the licence", "AGPL" in engine.as_root(engine.work, "mc --version"))
+
+
+def agpl_files(run: Callable[..., str], image: str) -> str:
+    """Return the files of an image that have the AGPL's title, or a package of MinIO's code, as Go programs do."""
+    patterns = "-e 'GNU AFFERO GENERAL PUBLIC LICENSE' -e github.com/minio/mc/cmd"
+    search = f"find / -xdev -type f -exec grep -lF {patterns} {{}} + || true"
+    return run("docker", "run", "--rm", "--network=none", "--user=0", "--entrypoint=sh", image, "-c", search).strip()
+
+
+_FILES: Mapping[str, Callable[[Engine], None]] = {
     **{file: partial(check_file, file) for file in ("usual", "folders", "domain", "tls", "bare")},
     # Bitnami's scripts choose the directory and make the buckets, so MinIO's own program cannot run this file.
     "bitnami": partial(_check_on, file="bitnami", store=DYNAFS),
@@ -144,10 +163,22 @@ CHECKS: Mapping[str, Callable[[Engine], None]] = {
     "swap-bitnami": partial(check_swap, user="1001", path="/bitnami/minio/data"),
     "move": check_move,
 }
+_INPUTS = {**{name: partial(check_input, name) for name in INPUTS}, "no-key": check_no_key}
+_SWITCH = {"preparation": check_preparation, "rolling": check_rolling, "late-upload": check_late_upload}
+CHECKS: Mapping[str, Callable[[Engine], None]] = {"licence": check_licence, **_FILES, **_INPUTS, **_SWITCH}
+#: {a name for several checks: these}
+SELECTIONS = {"minio": list(CHECKS), "files": list(_FILES), "inputs": list(_INPUTS), "switch": list(_SWITCH)}
 
 
 def check_image(image: str, names: Sequence[str], environment: Mapping[str, str]) -> None:
-    """Run these of `CHECKS` on the daemon that the environment names, which has the image. Exit if one fails."""
+    """Run these of `CHECKS` on the daemon that the environment names, which has the image. Exit if any has failed."""
+    failed = []
     with engine_with(image, environment) as engine:
         for name in names:
-            CHECKS[name](engine)
+            try:
+                CHECKS[name](engine)
+            except SystemExit as failure:
+                print(failure, flush=True)
+                failed.append(name)
+    if failed:
+        sys.exit(f"FAILED: {' '.join(failed)}")
