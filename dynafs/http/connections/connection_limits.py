@@ -105,6 +105,11 @@ class ConnectionLimits:
         """Open connections."""
         return self.total.count
 
+    @property
+    def lowest_count_max(self) -> int:
+        """The connections that one address can have at most."""
+        return min(self._count_max, self._per_address_max or self._count_max)
+
     def admit(self, connection: Limited, host: str, descriptor: int, now_s: float) -> str:
         """Count a new connection and return "", or return the name of the limit that rejects it.
 

@@ -9,7 +9,7 @@ import asyncio
 from aiohttp import web
 
 from dynafs.core.access import Action
-from dynafs.errors import DynafsError, ImportUnderWay, Overloaded
+from dynafs.errors import DynafsError
 from dynafs.http.access.callers import Callers
 from dynafs.http.access.proxies import Peer
 from dynafs.http.s3.parsing import S3Request, Scheme
@@ -22,9 +22,6 @@ READINESS = frozenset({"/readyz", "/minio/health/cluster", "/minio/health/cluste
 PROBE_PATHS = LIVENESS | READINESS
 #: Kubernetes gives a probe one second, and must not restart a node because its peers hang.
 LOOKUP_TIMEOUT_S = 0.5
-#: Scripts take liveness for readiness, and not all of their clients retry. So a request waits this long for the start.
-START_WAIT_S = 2.0
-START_PAUSE_S = 0.01
 
 
 async def is_probe(services: Services, callers: Callers, request: S3Request, peer: Peer) -> bool:
@@ -56,20 +53,3 @@ async def probe_response(services: Services, request: S3Request) -> web.StreamRe
         elif services.readiness() != "ready":
             status = 503
     return web.Response(status=status, headers={"Cache-Control": "no-store"})
-
-
-async def wait_for_start(services: Services) -> None:
-    """Wait until the first access key and the declared buckets exist, and an import is complete.
-
-    Raises Overloaded or ImportUnderWay if that takes too long. Clients retry after these errors, but not after an
-    unknown key or bucket.
-    """
-    status = services.status
-    try:
-        async with asyncio.timeout(START_WAIT_S):
-            while status.is_provisioning or status.is_importing:  # noqa: ASYNC110
-                await asyncio.sleep(START_PAUSE_S)
-    except TimeoutError:
-        if status.is_importing:
-            raise ImportUnderWay(status.import_progress) from None
-        raise Overloaded("the node is starting, and its first access key or buckets do not exist yet") from None

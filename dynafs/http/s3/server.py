@@ -30,8 +30,9 @@ from dynafs.http.s3.hosts import BucketHosts
 from dynafs.http.s3.minio import API_BUCKET, is_admin_call
 from dynafs.http.s3.parsing import S3Request, parse_request
 from dynafs.http.s3.permissions import access_of
-from dynafs.http.s3.probes import is_probe, probe_response, wait_for_start
+from dynafs.http.s3.probes import is_probe, probe_response
 from dynafs.http.s3.router import S3Route, S3Router, route_of
+from dynafs.http.s3.start_gate import StartGate
 from dynafs.http.s3.subresources.cors import VARY_ORIGIN, Pages
 from dynafs.http.wrong_port import way_to_console, way_to_native
 from dynafs.local.observe.metrics import READINESS_PROBE
@@ -61,6 +62,7 @@ class S3Server:
         self._callers = own.callers
         self._authenticator = Authenticator(own.callers)
         self._router = S3Router(services)
+        self._gate = StartGate(services, own.limits)
         self._pages = Pages(services)
         self._hosts = BucketHosts.of(self._settings)
         self._forms = FormUploads(services, own.exchange, own.callers)
@@ -116,7 +118,7 @@ class S3Server:
             await self._exchange.admit(request, UNKNOWN, is_limited=False)
             return await probe_response(self._services, parsed)
         if self._services.status.is_provisioning or self._services.status.is_importing:
-            await wait_for_start(self._services)
+            await self._gate.wait(request, parsed)
         return await self._serve(parsed, route_of(parsed), request)
 
     async def _serve(self, parsed: S3Request, route: S3Route, request: Request) -> web.StreamResponse:
