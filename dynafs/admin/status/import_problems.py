@@ -1,20 +1,28 @@
 """The problems of a store that comes from MinIO's volume."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from dynafs.api.operating.status import Problem
 from dynafs.cluster.membership.self_status import SelfStatus
 
 #: Buckets that a problem names.
 NAMED_MAX = 50
+IMPORT_SUMMARY = "The import from MinIO is under way."
+_IMPORTER = "this node is "
+_WAIT_FOR_IMPORT = "wait: S3 answers 503 until then, and starts by itself"
+
+
+def import_progress_in(problems: Sequence[Problem]) -> str:
+    """Return the progress of an import, unless there is none or another problem is more than a warning."""
+    grave = [one for one in problems if one.level != "warning"]
+    is_calm = len(grave) == 1 and grave[0].action == _WAIT_FOR_IMPORT
+    return grave[0].text.partition(_IMPORTER)[2] if is_calm else ""
 
 
 def import_problems(status: SelfStatus) -> Iterator[Problem]:
     """Yield what a node knows about an import that is under way, or that release 1.1.0 has made."""
     if progress := status.import_progress:
-        yield Problem(
-            "unavailable", f"this node is {progress}", "wait: S3 answers 503 until then, and starts by itself"
-        )
+        yield Problem("unavailable", _IMPORTER + progress, _WAIT_FOR_IMPORT)
     if exposed := status.exposed_buckets:
         more = f" and {len(exposed) - NAMED_MAX} more" if len(exposed) > NAMED_MAX else ""
         names = ", ".join(exposed[:NAMED_MAX]) + more

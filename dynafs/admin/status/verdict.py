@@ -14,6 +14,7 @@ from dynafs.admin.status.background import LONG_JOBS, background_work
 from dynafs.admin.status.census_problems import census_losses, census_shortfall
 from dynafs.admin.status.clock_problems import clock_problems, setback_problems
 from dynafs.admin.status.failure_problems import failure_problems
+from dynafs.admin.status.import_problems import IMPORT_SUMMARY, import_progress_in
 from dynafs.admin.status.link_problems import link_problems
 from dynafs.admin.status.loop_advice import loop_advice
 from dynafs.admin.status.next_step import next_step, stall_step
@@ -97,10 +98,12 @@ def verdict_of(
     problems.sort(key=lambda one: (one not in setbacks, RANKS[one.level]))
     verdict = "unknown" if refusal else min((one.level for one in problems), key=RANKS.__getitem__, default="healthy")
     survives = None if refusal else _survives(survey, census)
+    import_progress = import_progress_in(problems)
+    summary = IMPORT_SUMMARY if import_progress else SUMMARIES.get(verdict)
     return ClusterStatus(
         seen_by,
         verdict,
-        SUMMARIES.get(verdict) or _calm_summary(survey, survives, has_warnings=bool(problems)),
+        summary or _calm_summary(survey, survives, has_warnings=bool(problems)),
         problems,
         step,
         view.reading_ring.n,
@@ -114,6 +117,7 @@ def verdict_of(
         space=[*space],
         releases=survey.releases,
         slow_nodes=slow_nodes(survey),
+        import_progress=import_progress,
     )
 
 

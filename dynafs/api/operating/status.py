@@ -83,6 +83,7 @@ class ClusterStatus(Result, frozen=True):
     releases: the release of dynafs on each node that answers.
     waiting_rules: sentences about lifecycle rules that delete more than before, and have yet to start.
     slow_nodes: sentences about members that have been much slower than usual.
+    import_progress: how far the import of MinIO's volume has got, if that is the only reason why requests fail.
     """
 
     seen_by: str
@@ -102,3 +103,4 @@ class ClusterStatus(Result, frozen=True):
     releases: dict[str, str] = {}
     waiting_rules: list[str] = []
     slow_nodes: list[str] = []
+    import_progress: str = ""

@@ -87,7 +87,9 @@ def _print_verdict(found: ClusterStatus | ProbeReport) -> None:
     if colour == "green" and isinstance(found, ClusterStatus) and not (found.survives and found.survives.disks):
         # Green would promise too much, and yellow is for problems.
         colour = "cyan"
-    out.print(marked(colour, found.verdict), f" {found.summary}", sep=":", soft_wrap=True)
+    is_importing = isinstance(found, ClusterStatus) and found.import_progress
+    label = marked("cyan", "importing") if is_importing else marked(colour, found.verdict)
+    out.print(label, f" {found.summary}", sep=":", soft_wrap=True)
     _print_some("  - ", [one.text for one in found.problems])
 
 

@@ -200,8 +200,8 @@ def _version_in(query: str) -> Facts:
 
 
 def _serves_during_import(route: AnyRoute) -> bool:
-    """An operator may log in and watch, but no client may take half of the objects for all."""
-    is_reading = route.method in ("GET", "HEAD")
+    """An operator may log in and watch, but no client may take half of the buckets or objects for all."""
+    is_reading = route.method in ("GET", "HEAD") and route.action != Action.LIST_BUCKETS
     return route.action == Action.OPEN or (is_reading and route.action.target not in ("file", "listing"))
 
 

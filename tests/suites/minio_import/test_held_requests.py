@@ -1,5 +1,6 @@
 """What the real `mc`, and other clients, get while an import runs."""
 
+import json
 import os
 import select
 import socket
@@ -12,7 +13,7 @@ from botocore.exceptions import ClientError
 
 from tests.support.paused_import import paused_import
 from tools.bench.programs import installed_program
-from tools.stress.migration.servers import ROOT
+from tools.stress.migration.servers import DYNAFS, ROOT
 
 MC = "MinIO (linux; amd64) minio-go/v7.0.90 mc/RELEASE.2025-08-13T08-35-41Z"
 ROOT_KEY = "{MINIO_ROOT_USER}:{MINIO_ROOT_PASSWORD}".format(**ROOT)
@@ -128,3 +129,20 @@ def test_stop_or_failed_import_refuses_held_requests(tmp_path, send, is_failing)
         assert unanswered(held) == held
         (resume if is_failing else server.process.terminate)()
         assert {status_of(one) for one in held} == {503}
+
+
+def test_status_is_calm_and_scripts_see_no_change(tmp_path):
+    def status(*words):
+        words = [*DYNAFS, "--data", str(tmp_path / "drive"), "status", *words]
+        done = subprocess.run(words, capture_output=True, text=True, check=False)
+        return done.returncode, done.stdout
+
+    with paused_import(tmp_path) as (server, resume):
+        code, text = status()
+        assert (code, text.splitlines()[0]) == (2, "importing: The import from MinIO is under way.")
+        code, text = status("--json")
+        assert (code, json.loads(text)["verdict"]) == (2, "unavailable")
+        assert "MinIO's volume" in json.loads(text)["import_progress"]
+        resume()
+        server.wait_until_serving()
+        assert json.loads(status("--json")[1])["import_progress"] == ""

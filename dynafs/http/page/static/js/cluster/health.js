@@ -29,7 +29,7 @@ export function health(verdict) {
   return h(
     "section",
     { class: `health ${toneOf(verdict)}`, role: "status" },
-    icon({ good: "check", advice: "info" }[toneOf(verdict)] ?? "warning"),
+    iconOf(verdict),
     h("div", {}, h("strong", {}, summary), lines.map((/** @type {string} */ one) => h("p", {}, withCode(one))), details),
   );
 }
@@ -45,11 +45,12 @@ export function watchVerdict(banner) {
     if (document.hidden) return;
     try {
       const verdict = await call("GET", "/v1/status");
-      const text = verdict.problems.length ? `${verdict.summary} ${sentence(`Next: ${clauses(verdict.next_step)[0]}`, new Set())}` : "";
+      const advice = `${verdict.summary} ${sentence(`Next: ${clauses(verdict.next_step)[0]}`, new Set())}`;
+      const text = verdict.import_progress ? `dynafs is ${verdict.import_progress}. S3 starts by itself afterwards.` : verdict.problems.length ? advice : "";
       banner.hidden = !text;
       banner.className = `banner verdict ${toneOf(verdict)}`;
       // A screen reader reads each change.
-      if (text !== shown) fill(banner, text && [icon("warning"), h("span", {}, withCode(text), " ", h("a", { href: "/ui/cluster" }, "Details"))]);
+      if (text !== shown) fill(banner, text && [iconOf(verdict), h("span", {}, withCode(text), " ", h("a", { href: "/ui/cluster" }, "Details"))]);
       shown = text;
     } catch (error) {
       // A node that does not reply has a banner of its own.
@@ -67,8 +68,14 @@ function clauses(advice) {
   return advice.split(/; (?![^()]*\))/);
 }
 
-/** @param {{verdict: string, survives: {disks: number} | null}} status @returns {string} */
-function toneOf({ verdict, survives }) {
+/** @param {any} status */
+function iconOf(status) {
+  return icon({ good: "check", advice: "info" }[toneOf(status)] ?? "warning");
+}
+
+/** @param {{verdict: string, survives: {disks: number} | null, import_progress?: string}} status @returns {string} */
+function toneOf({ verdict, survives, import_progress }) {
+  if (import_progress) return "advice";
   if (verdict === "healthy") return survives?.disks ? "good" : "advice";
   return verdict === "warning" || verdict === "degraded" ? "attention" : "bad";
 }

@@ -43,8 +43,8 @@ export function showCluster({ view, signal }) {
     const { former_members: former = [] } = isAfterRemoval ? await call("GET", "/v1/ring/transfers", { signal }).catch(() => ({})) : {};
     const isAnswered = former.length > 0 && verdict.next_step.startsWith("run `dynafs ring transfers --wait` to learn");
     redraw(body, health(isAnswered ? { ...verdict, next_step: "see the removed nodes below" } : verdict), removedSection(former), nodesSection(status, transfers), disksSection(verdict), moving(status, transfers), status.coding && codeSection(status.coding), copying(status), upkeep(status, verdict), spaceSection(status, space, reclaimButton(signal, draw)), hintsSection(hints), censusSection(census), historySection(rings));
-    // No event reports a change on a removed node.
-    return verdict.background.length > 0 || former.some((/** @type {{state: string}} */ one) => one.state !== "unknown");
+    // No event reports a change on a removed node, or the progress of an import.
+    return verdict.background.length > 0 || Boolean(verdict.import_progress) || former.some((/** @type {{state: string}} */ one) => one.state !== "unknown");
   };
   /** An all-clear must not stay on a page that can no longer confirm it. @param {unknown} error */
   const withdraw = (error) => {

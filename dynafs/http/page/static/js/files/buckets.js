@@ -12,6 +12,7 @@ import { ask, note, noteFailure } from "../notes.js";
 import { folderAddress, go } from "../router.js";
 import { mayMakeBuckets } from "../session.js";
 import { finishDeletions } from "./changes.js";
+import { isImporting, showImport } from "./importing.js";
 
 const NAME_PATTERN = "[A-Za-z0-9][A-Za-z0-9._\\-]{0,62}";
 const S3_NAMES = /** @type {HTMLMetaElement} */ (document.querySelector("meta[name=s3-names]"));
@@ -25,7 +26,8 @@ const S3_NAMES = /** @type {HTMLMetaElement} */ (document.querySelector("meta[na
  */
 
 /** @param {Context} context */
-export async function showBuckets({ view, session, signal }) {
+export async function showBuckets(context) {
+  const { view, session, signal } = context;
   setTitle("Objects");
   const mayMake = mayMakeBuckets(session);
   const add = mayMake && h("button", { class: "primary", onclick: () => makeBucket() }, icon("add"), "New bucket");
@@ -36,7 +38,8 @@ export async function showBuckets({ view, session, signal }) {
     const buckets = await allBuckets(signal);
     fill(body, buckets.length ? bucketList(buckets, filter, signal) : noBuckets(mayMake));
   } catch (error) {
-    noteFailure(error);
+    if (isImporting(error)) showImport(context, error);
+    else noteFailure(error);
   }
 }
 

@@ -22,6 +22,7 @@ import { breadcrumb, cells, downloadLink, entryUrl, noSuchBucket, nothingAllowed
 import { measureFolder, sizeButton } from "./folder_size.js";
 import { HistoryControls } from "./history/controls.js";
 import { UNVERSIONED, readVersioning } from "./history/requests.js";
+import { isImporting, showImport } from "./importing.js";
 import { FolderListing, WHOLE_MAX, sorted } from "./listing.js";
 import { dragToFolders, renameEntry } from "./moving.js";
 import { FilePanel } from "./panel.js";
@@ -149,6 +150,7 @@ class Folder {
       // What was loaded on the way down stays, also if that was just now.
       while (!listing.isComplete && (!this.isAsListed || listing.entries.length < this.listing.entries.length)) await listing.more(this.context.signal);
     } catch (error) {
+      if (isImporting(error)) return showImport(this.context, error);
       // Files can be dropped here all the same: the first one makes the bucket.
       if (error instanceof ApiError && error.status === 404) listing.isMissing = true;
       else if (error instanceof ApiError && this.mode.at) listing.refusal = error.message;
