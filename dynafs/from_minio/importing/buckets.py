@@ -44,12 +44,6 @@ class BucketPlan(NamedTuple):
         """Whether it keeps versions, or once did."""
         return bool(self.spec.versioning)
 
-    @property
-    def first_spec(self) -> BucketSpec:
-        """Its settings while its objects are written: no rule may refuse, lock or delete one."""
-        versioning = VersioningMode.ENABLED if self.is_versioned else msgspec.UNSET
-        return BucketSpec(versioning=versioning, object_lock=self.spec.object_lock, policy_rules=self.spec.policy_rules)
-
 
 #: Without its settings, a bucket is private and keeps whatever versions it has.
 UNKNOWN_BUCKET = BucketPlan(BucketSpec(versioning=VersioningMode.ENABLED, policy_rules="minio"))

@@ -1,8 +1,10 @@
-"""Copies the versions of objects into the store, and leaves out those that an earlier attempt has copied."""
+"""Makes the objects of a store equal to MinIO's, by the gateway's ordinary rules. Each step can be repeated."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import contextmanager, nullcontext
 from functools import partial
+from operator import attrgetter
 from typing import TypeVar
 
 from msgspec.structs import replace
@@ -11,15 +13,16 @@ from dynafs.core.files import FileName, Version
 from dynafs.core.files.history.ids import NULL_ID
 from dynafs.core.files.history.origins import Origin
 from dynafs.core.files.version import ETAG_DIGEST
-from dynafs.errors import DynafsError, NotFound, OutcomeUnknown, PreconditionFailed, StoreFull, WriteQuorumLost
-from dynafs.from_minio.importing.accounts import Accounts
-from dynafs.from_minio.importing.ledger import Ledger, carried
+from dynafs.errors import DynafsError, NotFound, OutcomeUnknown, PreconditionFailed, RetentionInvalid, StoreFull, VersionLocked, WriteQuorumLost
+from dynafs.from_minio.importing.client_changes import PAGE_VERSIONS, stored_digest
+from dynafs.from_minio.importing.differences import Stored, amendments, can_become, is_equal, uploads_in
+from dynafs.from_minio.importing.inventory import Change, Outcome
+from dynafs.from_minio.importing.ledger import carried
 from dynafs.from_minio.importing.progress import Progress
-from dynafs.from_minio.importing.report import Report, subject_of
+from dynafs.from_minio.importing.report import ImportRefused, subject_of
 from dynafs.from_minio.importing.room import full_disk_refusal
-from dynafs.from_minio.importing.survey import PlannedObject
 from dynafs.from_minio.importing.versions import MARKER, RANDOM_VARIABLE, PlannedVersion
-from dynafs.from_minio.volume import Care, StoredVersion, Unreadable
+from dynafs.from_minio.volume import Care, StoredVersion, Unreadable, Volume
 from dynafs.from_minio.volume.contents import OnlyEtagDiffers, Reading, contents_of, read_with, readings_of
 from dynafs.local.observe.events import get_logger
 from dynafs.services import Services
@@ -32,7 +35,13 @@ WHOLE_SIZE_BYTES_MAX = 1 << 20
 #: Larger ones that are copied at a time. Each holds a block of every shard, and the chunks of its upload.
 STREAMS_MAX = 3
 RETRY_S = 1.0
-PAGE_VERSIONS = 1000
+#: Versions that cannot be read, each with the reason.
+_Failed = list[tuple[StoredVersion, str]]
+NOT_CARRIED = "MinIO has deleted or changed it since the store began to serve, and only uploads are carried"
+
+
+class NeedsFreshImport(ImportRefused):
+    """The store cannot follow a change of MinIO in place."""
 
 
 async def patiently(step: Callable[[], Awaitable[T]]) -> T:
@@ -50,96 +59,140 @@ async def patiently(step: Callable[[], Awaitable[T]]) -> T:
         await asyncio.sleep(RETRY_S)
 
 
-class ObjectCopier:
-    """Copies objects, several at a time.
+@contextmanager
+def in_place() -> Iterator[None]:
+    """Raise NeedsFreshImport if a lock forbids a change in the block."""
+    try:
+        yield
+    except (VersionLocked, RetentionInvalid) as error:
+        raise NeedsFreshImport(f"MinIO has changed a version that the store cannot change: {error.message}") from None
 
-    ledger: has the versions that are in the store.
-    """
+
+class ObjectCopier:
+    """Makes objects equal to MinIO's, several at a time. A store that has served gets `only_uploads`."""
 
     def __init__(
-        self, services: Services, report: Report, accounts: Accounts, progress: Progress, *, is_resumed: bool
+        self, services: Services, volume: Volume, progress: Progress, *, is_skipping: bool, only_uploads: bool = False
     ) -> None:
-        self.ledger = Ledger()
-        self._accounts = accounts
         self._services = services
-        self._report = report
+        self._volume = volume
         self._progress = progress
-        self._is_resumed = is_resumed
+        self._is_skipping = is_skipping
+        self._only_uploads = only_uploads
         self._streams = asyncio.Semaphore(STREAMS_MAX)
 
-    async def copy(self, planned: PlannedObject) -> None:
-        """Copy an object's versions, and report those that cannot be read. Raises ImportRefused."""
-        may_exist = self._is_resumed
+    async def copy(self, change: Change) -> Outcome:
+        """Add, amend and remove the versions of an object. Raises ImportRefused, such as NeedsFreshImport."""
+        name = change.name
+        versions = change.planned.versions if change.planned else []
+        may_exist = change.may_exist
 
-        async def attempt() -> list[tuple[StoredVersion, str]]:
+        async def attempt() -> Outcome:
             nonlocal may_exist
             # A write that has failed may have taken effect all the same.
             must_look, may_exist = may_exist, True
-            return await self._copy(planned, await self._present(planned.name) if must_look else [])
+            stored = await self._present(name) if must_look else {}
+            if not self._is_skipping and any(one.obstacle for one in versions):
+                # The pass is refused, and the store may have the last sound copy.
+                return Outcome(stored=stored_digest(name, stored.values()), is_pending=True)
+            with nullcontext() if self._only_uploads else in_place():
+                failed = await self._copy(name, versions, stored)
+            outcome = _outcome(name, versions, stored, only_uploads=self._only_uploads)
+            if failed and await asyncio.to_thread(self._has_changed, name, [source for source, _ in failed]):
+                return outcome._replace(is_pending=True)
+            return outcome._replace(failures=[(subject_of(name, source.id), reason) for source, reason in failed])
 
-        failed = await patiently(attempt)
-        for source, reason in failed:
-            self._report.refuse(subject_of(planned.name, source.id), reason)
-        if failed:
-            self._accounts.add(planned.entry, planned.refused_count, times=-1)
-            self._accounts.add(planned.entry, planned.refused_count + len(failed))
+        outcome = await patiently(attempt)
+        self._progress.add(0, len(versions))
+        return outcome
 
-    async def _present(self, name: FileName) -> list[Version]:
-        """Return the versions that the store has, newest first."""
+    async def _present(self, name: FileName) -> dict[str, Version]:
+        """Return the versions that the store has by their ids, oldest first."""
         services = self._services
-        if not (await services.buckets.versioning(name.bucket)).is_versioned:
-            try:
-                return [await services.gateway.newest(name)]
-            except NotFound:
-                return []
+        try:
+            if not (await services.buckets.versioning(name.bucket)).is_versioned:
+                return {NULL_ID: await services.gateway.newest(name)}
+        except NotFound:
+            return {}
         page = await services.history.versions_of(name, "", PAGE_VERSIONS)
         versions = [one.version for one in page.versions]
         while page.after is not None:
             page = await services.history.versions_of(name, page.after.version_id, PAGE_VERSIONS)
             versions += [one.version for one in page.versions]
-        if versions:
+        if versions and await services.aliases.resolve(name, versions[0].s3_id) != versions[0].internal_id:
             await services.aliases.store(name, versions[0])
-        return versions
+        return {one.s3_id or NULL_ID: one for one in reversed(versions)}
 
-    async def _copy(self, planned: PlannedObject, present: list[Version]) -> list[tuple[StoredVersion, str]]:
-        """Add the versions that are missing; return those that have failed, each with the reason."""
-        name, versions, _ = planned
-        by_id = {one.s3_id or NULL_ID: one for one in present}
-        newest = present[0].number if present else 0
-        failed = []
-        for version in (one for one in versions if not one.obstacle):
-            self._progress.add(0, 1)
-            if stored := by_id.get(version.source.id):
-                self._note_carried(name, version.source, stored)
-                self._progress.add(version.source.size_bytes)
-            elif version.origin.number <= newest:
-                failed.append((version.source, await asyncio.to_thread(_why_left_out, version.source)))
-            elif reason := await self._add(name, version):
-                failed.append((version.source, reason))
-                if not self._report.is_skipping:
-                    return failed  # after a later version, this one could never be added
-            else:
-                newest = version.origin.number
-        if 0 < newest < versions[-1].origin.number:
+    async def _copy(self, name: FileName, versions: list[PlannedVersion], stored: dict[str, Version]) -> _Failed:
+        """Change the store, and `stored` with it."""
+        imports = self._services.imports
+        wanted = [one for one in versions if not one.obstacle]
+        failed: _Failed = []
+        missing = uploads_in(wanted, stored) if self._only_uploads else await self._mend(name, wanted, stored, failed)
+        for version in missing:
+            if isinstance(added := await self._add(name, version), Version):
+                stored[version.source.id] = added
+                continue
+            failed.append((version.source, added))
+            if not self._is_skipping:
+                return failed  # later versions would have to go again once this one is repaired
+        if self._only_uploads or not stored:
+            return failed
+        newest = max(stored.values(), key=attrgetter("number"))
+        if newest.number < versions[-1].origin.number:
             # Otherwise clients would take an older version for the current one.
-            await self._services.imports.add(name, Origin(versions[-1].origin.number, ""), MARKER, b"")
+            newest = await imports.add(name, Origin(versions[-1].origin.number, ""), MARKER, b"")
+            stored[newest.s3_id] = newest
+        first = min(one.number for one in stored.values())
+        if newest.history is not None and newest.history.first != first:
+            await imports.begin_history(name, first)
         return failed
 
-    async def _add(self, name: FileName, version: PlannedVersion) -> str:
-        """Add a version; return why that is impossible, or an empty string."""
+    async def _mend(
+        self, name: FileName, wanted: list[PlannedVersion], stored: dict[str, Version], failed: _Failed
+    ) -> list[PlannedVersion]:
+        """Amend or remove each stored version, and return those that must then be added."""
+        services = self._services
+        now_ms = services.clock.wall_ms()
+        fitting = {one.source.id: one for one in wanted if can_become(stored.get(one.source.id), one, now_ms)}
+        newest = max((one.origin.number for one in fitting.values()), default=0)
+        missing: list[PlannedVersion] = []
+        for one in wanted:
+            # Versions are added in order, so those after a missing one must go first. That is in vain if it is damaged.
+            is_early = one.source.id not in fitting and one.origin.number < newest
+            if is_early and (reason := await asyncio.to_thread(_why_unreadable, one.source)):
+                failed.append((one.source, reason))
+            elif missing or one.source.id not in fitting:
+                missing.append(one)
+                fitting.pop(one.source.id, None)
+        for version_id, version in list(stored.items()):
+            if version_id not in fitting:
+                await services.imports.remove(name, stored.pop(version_id))
+                continue
+            for amendment in amendments(version, fitting[version_id].draft):
+                stored[version_id] = await services.gateway.change(name, amendment)
+        return missing
+
+    def _has_changed(self, name: FileName, sources: list[StoredVersion]) -> bool:
+        """Return whether MinIO has replaced or deleted one of some versions since the walk."""
+        entry = next(self._volume.entries(str(name)), None)
+        if entry is None or entry.path != str(name):
+            return True
+        return not {one[:2] for one in sources} <= {one[:2] for one in entry.versions}
+
+    async def _add(self, name: FileName, version: PlannedVersion) -> Version | str:
+        """Add a version; return it, or why that is impossible."""
         reason = ""
         for reading in readings_of(version.source):
             try:
-                await self._add_with(name, version, reading)
+                return await self._add_with(name, version, reading)
             except OnlyEtagDiffers as error:
                 reason = f"{error}; if MinIO serves it right, as under --no-compat, set {RANDOM_VARIABLE}=true"
             except Unreadable as error:
                 reason = str(error)
-            else:
-                return ""
         return reason
 
-    async def _add_with(self, name: FileName, version: PlannedVersion, reading: Reading) -> None:
+    async def _add_with(self, name: FileName, version: PlannedVersion, reading: Reading) -> Version:
         """Raises Unreadable after the last piece of wrong contents, which keeps their upload from its commit."""
         source, origin, draft, _ = version
         if reading.is_etag_of_stored or (reading.care is Care.HASHES and source.is_etag_random):
@@ -147,17 +200,10 @@ class ObjectCopier:
         add = partial(self._services.imports.add, name, origin, draft)
         if source.size_bytes > WHOLE_SIZE_BYTES_MAX:
             async with self._streams:
-                await add(self._pieces(source, reading))
-        else:
-            await add(b"" if source.is_marker else await asyncio.to_thread(b"".join, contents_of(source, reading)))
-            self._progress.add(source.size_bytes)
-        self._note_carried(name, source, draft)
-
-    def _note_carried(self, name: FileName, source: StoredVersion, stored: Version) -> None:
-        self.ledger.add(carried(str(name), source))
-        if source.stored and source.is_etag_random and stored.metadata[ETAG_DIGEST] == "none" and source.has_digest:
-            how = "MinIO's hashes have verified it" if source.stored.has_hashes else "it is copied without verification"
-            self._report.note(subject_of(name, source.id), f"its ETag is not the MD5 of its contents, so {how}")
+                return await add(self._pieces(source, reading))
+        added = await add(b"" if source.is_marker else await asyncio.to_thread(b"".join, contents_of(source, reading)))
+        self._progress.add(source.size_bytes)
+        return added
 
     async def _pieces(self, source: StoredVersion, reading: Reading) -> AsyncIterator[bytes]:
         pieces = contents_of(source, reading)
@@ -166,11 +212,24 @@ class ObjectCopier:
             yield piece
 
 
-def _why_left_out(source: StoredVersion) -> str:
-    """Return the reason for which an earlier attempt has skipped a version."""
+def _outcome(name: FileName, versions: list[PlannedVersion], stored: Stored, *, only_uploads: bool) -> Outcome:
+    equal = [one.source for one in versions if not one.obstacle and is_equal(stored.get(one.source.id), one)]
+    notes = []
+    for source in (one for one in equal if one.is_etag_random and one.has_digest):
+        if source.stored and stored[source.id].metadata[ETAG_DIGEST] == "none":
+            how = "MinIO's hashes have verified it" if source.stored.has_hashes else "it is copied without verification"
+            notes.append((subject_of(name, source.id), f"its ETag is not the MD5 of its contents, so {how}"))
+    if only_uploads and not len(equal) == len(versions) == len(stored):
+        notes.append((str(name), NOT_CARRIED))
+    facts = [carried(str(name), source) for source in equal]
+    return Outcome(facts, notes=notes, stored=stored_digest(name, stored.values()))
+
+
+def _why_unreadable(source: StoredVersion) -> str:
+    """Return an empty string if a version can be read."""
     try:
         if not source.is_marker:
             read_with(source, lambda pieces: sum(map(len, pieces)))
     except Unreadable as error:
         return str(error)
-    return "it could not be read before later versions were imported; to have it, remove .dynafs and start again"
+    return ""

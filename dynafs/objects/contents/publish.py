@@ -5,6 +5,7 @@ It runs on the entry node, after the body is stored (`upload`), and leads to the
 and a receipt is the result of a commit.
 """
 
+import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import NamedTuple
@@ -66,6 +67,7 @@ class WriteTarget(NamedTuple):
     actor: returns the caller that the event names.
     is_joined: the version is made of the parts of a multipart upload, which the quota must not count twice.
     commit_wrapper: runs around the commit that completes a multipart upload, and refuses it if the upload has ended.
+    is_imported: another store has already accepted the version, so no quota refuses it.
     """
 
     name: FileName
@@ -83,6 +85,7 @@ class WriteTarget(NamedTuple):
     actor: FindActor = Actor
     is_joined: bool = False
     commit_wrapper: CommitWrapper | None = None
+    is_imported: bool = False
 
 
 class Held(NamedTuple):
@@ -226,6 +229,8 @@ class Publisher:
 
     def _check_quota(self, target: WriteTarget, size_bytes: int) -> Awaitable[None]:
         """Raise QuotaExceeded if the bucket has no room for the new version, less the versions that it replaces."""
+        if target.is_imported:
+            return asyncio.sleep(0)
         # To the quota, None means that all siblings are replaced, and an empty context that none is.
         replaced = (target.replaces or {}) if target.keeps_both else None
         return self._quotas.check(

@@ -11,7 +11,10 @@ from msgspec.structs import replace
 from dynafs.cluster.coordinator.commit import Committer
 from dynafs.core.causality.stamp import COUNTER_BITS
 from dynafs.core.files import FileName, Version
-from dynafs.core.files.history.changes import Add
+from dynafs.core.files.history.changes import Add, Purge, Recount, SetLegalHold
+from dynafs.core.files.history.ids import NULL_ID
+from dynafs.cluster.coordinator.records import ReplicatedRecords
+from dynafs.objects.gateway.files import FileGateway
 from dynafs.core.files.history.origins import Origin
 from dynafs.core.files.version import MODIFIED_FIELD, ORIGIN_FIELD
 from dynafs.core.wire.features import IMPORTED_VERSIONS
@@ -25,7 +28,7 @@ from dynafs.objects.gateway.requests import Write
 
 
 class ImportGateway:
-    """Adds imported versions to existing buckets. They cause no event, and are not encrypted."""
+    """Adds and removes imported versions. They cause no event, pass every quota, and are not encrypted."""
 
     def __init__(
         self,
@@ -35,6 +38,8 @@ class ImportGateway:
         committer: Committer,
         aliases: Aliases,
         upgrade: UpgradeGate,
+        files: FileGateway,
+        records: ReplicatedRecords,
     ) -> None:
         self._buckets = buckets
         self._planner = planner
@@ -42,9 +47,11 @@ class ImportGateway:
         self._committer = committer
         self._aliases = aliases
         self._upgrade = upgrade
+        self._files = files
+        self._records = records
 
-    async def add(self, name: FileName, origin: Origin, draft: Version, contents: AsyncIterator[bytes] | bytes) -> None:
-        """Make a version or a delete marker current. The versions of a file must be added oldest first.
+    async def add(self, name: FileName, origin: Origin, draft: Version, contents: AsyncIterator[bytes] | bytes) -> Version:
+        """Make a version or a delete marker current, and return it. The versions of a file must be added oldest first.
 
         draft: has the size, type, ETag, metadata and lock; a tombstone for a marker. Its retention may have ended.
 
@@ -58,6 +65,27 @@ class ImportGateway:
             date = {MODIFIED_FIELD: str(origin.number >> COUNTER_BITS)}
         version = await self._store(name, replace(draft, metadata=draft.metadata | date), contents)
         await self._aliases.store(name, version)
+        return version
+
+    async def remove(self, name: FileName, version: Version) -> None:
+        """Remove a version, as a client may that lifts its legal hold and bypasses governance. Raises VersionLocked."""
+        if not (await self._buckets.versioning(name.bucket)).is_versioned:
+            await self._files.delete(Write(name, event=""))
+            return
+        version_id = version.version_id or NULL_ID
+        if version.lock.legal_hold:
+            await self._files.change(name, SetLegalHold(version_id, is_on=False))
+        purge = Purge(version_id, bypasses_governance=True)
+        await self._committer.change(name.key, purge, await self._buckets.quorum_of(name))
+
+    async def begin_history(self, name: FileName, number: int) -> None:
+        """Let a file forget that it had versions before the one with this number. Raises PreconditionFailed."""
+        quorum = await self._buckets.quorum_of(name)
+        await self._committer.finish_note(name.key, quorum)
+        head = (await self._records.read(name.key, quorum)).newest
+        if head is not None and (had := head.history) is not None and had.first != number:
+            recount = Recount(had.revision, head.internal_id, had.older, had.null_id, had.has_row, first=number)
+            await self._committer.change(name.key, recount, quorum)
 
     async def _store(self, name: FileName, draft: Version, contents: AsyncIterator[bytes] | bytes) -> Version:
         planner = self._planner
@@ -67,7 +95,7 @@ class ImportGateway:
             if not draft.is_file:
                 return (await self._committer.change(name.key, Add(draft, marks_missing=True), target.policy)).version
             body = BodyInfo(draft.size_bytes, draft.content_type, draft.metadata)
-            plan = planner.plan(target._replace(lock=draft.lock), policy, body)
+            plan = planner.plan(target._replace(lock=draft.lock, is_imported=True), policy, body)
             plan = plan._replace(describe=partial(replace, etag=draft.etag))
             if isinstance(contents, bytes):
                 return (await self._uploader.store(plan, contents)).version

@@ -84,7 +84,7 @@ def test_import_marks_every_bucket_and_carries_only_a_quota_that_has_refused_wri
     plan = plan_bucket("demo", settings, report)
     assert (plan.spec.quota or Quota()).size_bytes_max == size_bytes_max
     assert (report.refused_count, "fifo" in "".join(lines)) == (0, kind == "fifo")
-    assert {plan.spec.policy_rules, plan.first_spec.policy_rules, UNKNOWN_BUCKET.spec.policy_rules} == {"minio"}
+    assert {plan.spec.policy_rules, UNKNOWN_BUCKET.spec.policy_rules} == {"minio"}
 
 
 async def test_marks_wait_for_the_last_older_node_and_the_status_names_the_exposed(make_cluster, tmp_path, monkeypatch):

@@ -81,11 +81,12 @@ class SetLegalHold(msgspec.Struct, frozen=True, tag=True):
     is_on: bool
 
 
-class Recount(msgspec.Struct, frozen=True, tag=True):
+class Recount(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
     """Correct a head after records were lost, provided that it still has this revision.
 
     version_id: the internal id of the newest surviving version.
     has_row: whether the version in the head has a row.
+    first: replaces `History.first`, unless it is 0. Only an import sets it, whose nodes are all of one release.
     """
 
     revision: int
@@ -93,6 +94,7 @@ class Recount(msgspec.Struct, frozen=True, tag=True):
     older: int
     null_id: str
     has_row: bool
+    first: int = 0
 
 
 Amendment = SetTags | SetAcl | SetRetention | SetLegalHold

@@ -257,6 +257,7 @@ class Rule:
         """
         head = self._head
         history = replace(self._next, older=change.older, null_id=change.null_id, has_row=change.has_row)
+        history = replace(history, first=change.first or history.first)
         if change.version_id == head.internal_id:
             return HistoryStep(replace(head, history=history), head)
         if row is None or row.history is None or not row.is_file:

@@ -1,0 +1,153 @@
+"""Makes the buckets, their settings and the users of a store equal to MinIO's. What is equal is not written again."""
+
+import asyncio
+import json
+from collections.abc import Collection
+from contextlib import suppress
+from functools import partial
+
+from msgspec.structs import replace
+
+from dynafs.api.spec import TEAMS_FORMAT, KeySpec, Spec
+from dynafs.core.access import ANONYMOUS_ID
+from dynafs.core.access.key import FIRST_KEY_NAME, ROOT_KEY
+from dynafs.core.access.policy.bucket_rules import POLICY_RULES
+from dynafs.core.causality.stamp import hybrid_time
+from dynafs.core.files import FileName
+from dynafs.core.files.bucket_fields import CREATED
+from dynafs.core.files.versioning import UNVERSIONED, Versioning, VersioningMode
+from dynafs.core.wire.features import MINIO_RULES
+from dynafs.errors import BucketNotEmpty, NotFound
+from dynafs.from_minio.importing.buckets import BucketPlan
+from dynafs.from_minio.importing.client_changes import PAGE_VERSIONS, settings_digest
+from dynafs.from_minio.importing.copying import NeedsFreshImport, in_place, patiently
+from dynafs.from_minio.importing.inventory import Inventory
+from dynafs.from_minio.importing.survey import Survey
+from dynafs.from_minio.users.keys import is_same_key
+from dynafs.from_minio.users.teams import BUILT_IN_POLICIES
+from dynafs.objects.gateway.history import START
+from dynafs.services import Services
+
+
+class StoreSettings:
+    """The steps before and after the objects of a pass. They raise ImportRefused, and can be repeated."""
+
+    def __init__(self, services: Services, inventory: Inventory, only: Collection[str] | None = None) -> None:
+        """only: for a store that has served, the new buckets. Nothing else is then changed."""
+        self._services = services
+        self._inventory = inventory
+        self._only = only
+
+    async def prepare(self, survey: Survey) -> None:
+        """Create the buckets, with their versioning and Object Lock. Their other settings do not affect a copy."""
+        for name, plan in self._plans(survey).items():
+            await patiently(partial(self._prepare, name, plan))
+
+    async def finish(self, survey: Survey) -> str:
+        """Set everything, and remove what MinIO no longer has. Return the `settings_digest` of the result."""
+        services = self._services
+        export = partial(services.provisioner.export, with_secrets=True)
+        present = await patiently(export)
+        plans = self._plans(survey)
+        spec = Spec({name: replace(one.spec, minio_policy=one.spec.minio_policy or "") for name, one in plans.items()})
+        if self._only is None:
+            spec = _whole_spec(survey.server.users, spec, present)
+            await patiently(partial(self._remove_obstacles, spec, present))
+        has_changed = await self._apply(spec)
+        since_ms = survey.versioned_since_ms
+        for name, plan in plans.items():
+            if plan.created_ms:
+                await patiently(partial(services.bucket_settings.change, name, CREATED, str(plan.created_ms)))
+            if name in since_ms:
+                change = partial(_enabled_since, min(since_ms[name], services.clock.wall_ms()))
+                await patiently(partial(services.versioning.change, name, change))
+        is_same = not has_changed and present.buckets.keys() <= spec.buckets.keys()
+        return settings_digest(present if is_same else await patiently(export))
+
+    def _plans(self, survey: Survey) -> dict[str, BucketPlan]:
+        return {name: plan for name, plan in survey.buckets.items() if self._only is None or name in self._only}
+
+    async def _prepare(self, name: str, plan: BucketPlan) -> None:
+        services = self._services
+        had = None
+        with suppress(NotFound):
+            had = await services.versioning.read(name)
+        is_locked = bool(plan.spec.object_lock)
+        # Neither can be turned off, so MinIO has deleted the bucket and made it again.
+        if had and self._only is None and (had.is_versioned > plan.is_versioned or had.object_lock > is_locked):
+            await self._empty(name)
+            await services.bucket_deleter.delete(name)
+            had = None
+        if had is None:
+            await services.upgrade.require(MINIO_RULES)
+            await services.buckets.make(name, services.buckets.default, {POLICY_RULES: json.dumps("minio")})
+            had = UNVERSIONED
+        if plan.is_versioned > had.is_versioned or is_locked > had.object_lock:
+            await services.versioning.set_mode(name, VersioningMode.ENABLED)
+        if is_locked > had.object_lock:
+            await services.versioning.set_lock(name, None)
+
+    async def _empty(self, bucket: str) -> None:
+        services = self._services
+        while found := (await services.history.list_versions(bucket, "", "", START, PAGE_VERSIONS)).versions:
+            names = [FileName(bucket, one.path) for one in found]
+            await asyncio.to_thread(self._inventory.add_pending, names)
+            await asyncio.to_thread(self._inventory.commit)
+            with in_place():
+                for name, one in zip(names, found, strict=True):
+                    await services.imports.remove(name, one.version)
+
+    async def _remove_obstacles(self, spec: Spec, present: Spec) -> None:
+        """Remove the buckets that are gone, and the keys whose ids now mean another kind of key."""
+        for name in present.buckets.keys() - spec.buckets.keys():
+            try:
+                with suppress(NotFound):
+                    await self._services.bucket_deleter.delete(name)
+            except BucketNotEmpty as error:
+                raise NeedsFreshImport(f"MinIO no longer has the bucket {name}, but {error.message}") from None
+        for key_id, key in spec.access_keys.items():
+            known = present.access_keys.get(key_id, key)
+            if known is not key and not is_same_key(known, key.parent or ""):
+                with suppress(NotFound):
+                    await self._services.access_keys.revoke(key_id)
+
+    async def _apply(self, spec: Spec) -> bool:
+        """Return whether anything had to change."""
+        provisioner = self._services.provisioner
+        has_changed = False
+
+        async def apply_some() -> bool:
+            nonlocal has_changed
+            plan = await provisioner.plan(spec, ROOT_KEY, prune=self._only is None)
+            has_changed |= bool(plan.steps)
+            return (await provisioner.apply(plan, [])).is_complete
+
+        while not await patiently(apply_some):
+            pass
+        return has_changed
+
+
+def _whole_spec(users: Spec, buckets: Spec, present: Spec) -> Spec:
+    """Return all that the store is to have. That includes what its own variables have created: the root and buckets."""
+    roots = {key_id: key for key_id, key in present.access_keys.items() if key.name == FIRST_KEY_NAME}
+    # An earlier pass may have had other root variables.
+    root_id = next((one for one in roots if one not in users.access_keys), "")
+    keys = {ANONYMOUS_ID: KeySpec(), **roots, **users.access_keys}
+    for key_id, key in users.access_keys.items():
+        if root_id and key.parent and key.parent not in keys:
+            keys[key_id] = replace(key, parent=root_id)
+    built_in = {name: BUILT_IN_POLICIES[name] for name in present.policies or () if name in BUILT_IN_POLICIES}
+    return replace(
+        users,
+        buckets={name: one for name, one in present.buckets.items() if not one.policy_rules} | buckets.buckets,
+        access_keys=keys,
+        policies=built_in | (users.policies or {}),
+        providers=present.providers,
+        roles=present.roles,
+        format=TEAMS_FORMAT,
+    )
+
+
+def _enabled_since(since_ms: int, versioning: Versioning) -> Versioning:
+    """By these times, `--at` tells an object that did not exist yet from one whose earlier contents were not kept."""
+    return replace(versioning, enabled_ms=since_ms, floor=max(versioning.floor, hybrid_time(since_ms)))
