@@ -75,7 +75,7 @@ class XlVolume:
 
     def put(self, path, *parts, id="null", time_s=TIME_S, on=None, headers=None, system=None, **fields):  # noqa: A002
         """Store a version with these stored bytes in its parts; without any, a delete marker."""
-        version = {"ID": UUID(int=0).bytes if id == "null" else UUID(id).bytes, "MTime": time_s * 10**9}
+        version = {"ID": _id_bytes(id), "MTime": time_s * 10**9}
         version["MetaSys"] = system
         if parts:
             joined = md5(b"".join(hashlib.md5(part).digest() for part in parts))
@@ -90,6 +90,20 @@ class XlVolume:
                 shutil.rmtree(self.drives[place] / path / str(UUID(bytes=replaced["DDir"])), ignore_errors=True)
             self._versions[place, path] = sorted([version, *others], key=lambda one: -one["MTime"])
             self._write(place, f"{path}/xl.meta", _container(self._versions[place, path]))
+
+    def remove(self, path, id=None):  # noqa: A002
+        """Remove a version; without an id, all that is at or below a path."""
+        for place, drive in enumerate(self.drives):
+            left = [one for one in self._versions.get((place, path), ()) if id and one["ID"] != _id_bytes(id)]
+            for gone in (one for one in self._versions.get((place, path), ()) if one not in left and "DDir" in one):
+                shutil.rmtree(drive / path / str(UUID(bytes=gone["DDir"])))
+            if left:
+                self._versions[place, path] = left
+                self._write(place, f"{path}/xl.meta", _container(left))
+                continue
+            shutil.rmtree(drive / path, ignore_errors=True)
+            for key in [key for key in self._versions if key[0] == place and f"{key[1]}/".startswith(f"{path}/")]:
+                del self._versions[key]
 
     def _coding(self, parts):
         sizes = [len(part) for part in parts]
@@ -115,6 +129,10 @@ class XlVolume:
     def _write(self, place, path, data):
         (self.drives[place] / path).parent.mkdir(parents=True, exist_ok=True)
         (self.drives[place] / path).write_bytes(data)
+
+
+def _id_bytes(version_id):
+    return UUID(int=0).bytes if version_id == "null" else UUID(version_id).bytes
 
 
 def _container(versions):

@@ -1,0 +1,176 @@
+"""Any series of catch-ups, also of killed ones, leaves what a fresh import of the last state would."""
+
+import json
+import struct
+from contextlib import suppress
+from random import Random
+from uuid import UUID
+
+import msgspec
+import pytest
+
+from dynafs.from_minio.importing.ledger import LEDGER_FILE
+from tests.support.catching_up import follower_in
+from tests.support.minio_config import READ, account, attached, group, policy, user
+from tests.support.xl_volumes import LOCKING, TIME_S, VERSIONING, XlVolume
+
+SUSPENDED = VERSIONING.replace(b"Enabled", b"Suspended")
+RETAINING = LOCKING.replace(
+    b"</ObjectLockC", b"<Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockC"
+)
+PUBLIC = '{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":["*"]},"Action":["s3:%s"],"Resource":["arn:aws:s3:::BUCKET/*"]}]}'  # noqa: E501
+EXPIRY = "<LifecycleConfiguration><Rule><ID>r</ID><Status>Enabled</Status><Expiration><Days>%d</Days></Expiration></Rule></LifecycleConfiguration>"  # noqa: E501
+SETTINGS = {
+    "PolicyConfigJSON": ["", PUBLIC % "GetObject", PUBLIC % "PutObject"],
+    "LifecycleConfigXML": ["", EXPIRY % 30_000, EXPIRY % 20_000],
+    "QuotaConfigJSON": ["", '{"quota":1}', '{"quota":2}'],
+    "TaggingConfigXML": ["", "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"],
+}
+DENY = {**READ, "Statement": [{**READ["Statement"][0], "Effect": "Deny"}]}
+MODE, UNTIL, HOLD = (f"x-amz-object-lock-{name}" for name in ("mode", "retain-until-date", "legal-hold"))
+
+
+class Killed(Exception):
+    pass
+
+
+class History:
+    """Changes a volume at random, as MinIO could."""
+
+    def __init__(self, folder, random):
+        self.volume = XlVolume(folder, size=1, parity=0)
+        self.random = random
+        self.time_s = TIME_S
+        self.buckets = {}
+        #: {(path, id): the arguments of its write}
+        self.versions = {}
+        self.names = set()
+
+    def step(self):
+        pick = self.random.choice
+        self.time_s += pick([0, 1, 1, 1])
+        bucket = pick(["one", "two"])
+        if bucket not in self.buckets:
+            created = msgspec.msgpack.Ext(5, struct.pack(">qi", self.time_s, 0))
+            locked = {"VersioningConfigXML": VERSIONING, "ObjectLockConfigXML": LOCKING}
+            self.buckets[bucket] = {"Created": created} | pick([{}, {}, {"VersioningConfigXML": VERSIONING}, locked])
+            self.volume.make_bucket(bucket, **self.buckets[bucket])
+        steps = {self.put: 8, self.delete: 3, self.purge: 4, self.amend: 6, self.configure: 4, self.drop: 1, self.iam: 2}
+        self.random.choices(list(steps), list(steps.values()))[0](bucket)
+
+    def _write(self, path, version_id, parts, time_s, headers):
+        self.versions[path, version_id] = parts, time_s, headers
+        self.names |= {(path, version_id), (path, None)}
+        self.volume.put(path, *parts, id=version_id, time_s=time_s, headers=headers)
+
+    def _add(self, bucket, parts):
+        has_id = self.buckets[bucket].get("VersioningConfigXML") == VERSIONING
+        version_id = str(UUID(int=self.random.getrandbits(128))) if has_id else "null"
+        self._write(f"{bucket}/{self.random.choice('ab')}", version_id, parts, self.time_s, {})
+
+    def put(self, bucket):
+        self._add(bucket, [self.random.randbytes(size) for size in self.random.choice([[5], [5], [3, 4], [70_000]])])
+
+    def delete(self, bucket):
+        if "VersioningConfigXML" in self.buckets[bucket]:
+            self._add(bucket, [])
+        else:
+            self.purge(bucket)
+
+    def purge(self, _):
+        if self.versions:
+            del self.versions[key := self.random.choice(sorted(self.versions))]
+            self.volume.remove(*key)
+
+    def amend(self, _):
+        pick = self.random.choice
+        if not (files := sorted(key for key, (parts, *_) in self.versions.items() if parts)):
+            return
+        path, version_id = pick(files)
+        parts, time_s, headers = self.versions[path, version_id]
+        changes = [{"X-Amz-Tagging": pick(["", "a=1", "a=2&b=3"])}, {"X-Amz-Meta-Copy": pick("xy")}]
+        if "ObjectLockConfigXML" in self.buckets[path.partition("/")[0]]:
+            until = f"{pick([2021, 2022, 2098, 2099])}-01-01T00:00:00Z"
+            changes += [{HOLD: "ON"}, {HOLD: pick(["OFF", ""])}, {MODE: "GOVERNANCE", UNTIL: until}, {MODE: "", UNTIL: ""}]
+        change = pick(changes)
+        is_redated = "X-Amz-Meta-Copy" in change and pick([True, False])
+        self._write(path, version_id, parts, self.time_s if is_redated else time_s, headers | change)
+
+    def configure(self, bucket):
+        pick = self.random.choice
+        documents = self.buckets[bucket]
+        field = pick(list(SETTINGS))
+        documents[field] = pick(SETTINGS[field]).replace("BUCKET", bucket).encode()
+        if "ObjectLockConfigXML" in documents:
+            documents["ObjectLockConfigXML"] = pick([LOCKING, RETAINING])
+        elif pick([True, False]):
+            documents["VersioningConfigXML"] = pick([VERSIONING, SUSPENDED])
+        self.volume.put(f".minio.sys/buckets/{bucket}/.metadata.bin", b"\1\0\1\0" + msgspec.msgpack.encode(documents))
+
+    def drop(self, bucket):
+        del self.buckets[bucket]
+        self.versions = {key: one for key, one in self.versions.items() if not key[0].startswith(f"{bucket}/")}
+        self.volume.remove(bucket)
+        self.volume.remove(f".minio.sys/buckets/{bucket}")
+
+    def iam(self, _):
+        pick = self.random.choice
+        users = self.random.sample(["ann", "bob", "eve"], pick([0, 1, 2, 3]))
+        files = pick([{}, policy("own"), policy("own", DENY)])
+        policies = ["readwrite", "readonly", *(["own"] if files else [])]
+        for name in users:
+            files |= user(name, pick(["on", "off"])) | pick([{}, attached(f"users/{name}", pick(policies))])
+        for name in sorted({"eve", "robot"} - {*users}) if users else ():
+            files |= pick([{}, account(name, pick(users), pick([None, READ]), pick(["1970", "2099"]) + "-01-01T00:00:00Z")])
+        if pick([True, False]):
+            files |= group("team", *users[: pick([0, 1, 3])]) | pick([{}, attached("groups/team", pick(policies))])
+        self.volume.remove(".minio.sys/config")
+        for name, document in files.items():
+            self.volume.put(f".minio.sys/config/{name}", json.dumps(document).encode())
+
+
+def kill_after(patch, committer, write_count):
+    """Let a pass end right after some writes."""
+
+    def counting(write):
+        async def counted(*words, **options):
+            nonlocal write_count
+            result = await write(*words, **options)
+            if (write_count := write_count - 1) == 0:
+                raise Killed
+            return result
+
+        return counted
+
+    for name in ("change", "commit", "commit_if"):
+        patch.setattr(committer, name, counting(getattr(committer, name)))
+
+
+@pytest.mark.parametrize("seed", range(8))
+async def test_catch_ups_equal_a_fresh_import(make_cluster, tmp_path, seed):
+    random = Random(seed)
+    history = History(tmp_path / "minio", random)
+    follower = await follower_in(make_cluster, tmp_path / "follower")
+    for _ in range(8):
+        for _ in range(random.randint(1, 12)):
+            history.step()
+        with pytest.MonkeyPatch.context() as patch, suppress(Killed):
+            kill_after(patch, follower.services.committer, random.choice([0, random.randint(1, 12)]))
+            await follower.catch_up(history.volume)
+    await follower.catch_up(history.volume)
+    fresh = await follower_in(make_cluster, tmp_path / "fresh")
+    await fresh.catch_up(history.volume)
+    questions = sorted(history.names, key=str), range(TIME_S - 1, history.time_s + 2)
+    shown = await follower.shown(*questions)
+    assert shown == await fresh.shown(*questions)
+    for (path, version_id), (parts, *_) in history.versions.items():
+        assert shown["contents"][path, version_id] == (b"".join(parts) or "marker")
+    for store in (follower, fresh):
+        store.ledger.write([store.folder])
+    assert facts_in(follower.folder) == facts_in(fresh.folder)
+    assert not await follower.has_client_changed()
+
+
+def facts_in(folder):
+    data = (folder / LEDGER_FILE).read_bytes()
+    return {data[start : start + 8] for start in range(0, len(data), 8)}
