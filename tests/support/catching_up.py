@@ -98,3 +98,18 @@ async def follower_in(make_cluster, folder):
     cluster = make_cluster(count=1, n=1, r=1, w=1)
     await cluster.start()
     return Follower(cluster, folder)
+
+
+def intercept_writes(patch, services, note):
+    """Call a function with the key of each record, right after it was written."""
+
+    def noting(write):
+        async def noted(key, *words, **options):
+            receipt = await write(key, *words, **options)
+            note(key)
+            return receipt
+
+        return noted
+
+    for name in ("change", "commit", "commit_if", "commit_at_all"):
+        patch.setattr(services.committer, name, noting(getattr(services.committer, name)))

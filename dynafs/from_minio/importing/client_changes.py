@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from dynafs.api.spec import Spec
 from dynafs.core.access.key import FIRST_KEY_NAME
 from dynafs.core.files import FileName, Version
+from dynafs.core.files.history.ids import NULL_ID
 from dynafs.from_minio.importing.fingerprints import Fingerprint, comparable, unordered
 from dynafs.from_minio.importing.inventory import Inventory
 from dynafs.objects.gateway.history import START, ListedVersion, Position
@@ -43,7 +44,7 @@ def settings_digest(spec: Spec) -> str:
     """Return a digest of an export, without the root key: each start may bring other variables for that."""
     keys = {key_id: key for key_id, key in spec.access_keys.items() if key.name != FIRST_KEY_NAME}
     digest = Fingerprint()
-    digest.add(unordered(_with_parsed_policies(msgspec.to_builtins(replace(spec, access_keys=keys)))))
+    digest.add(unordered(_in_one_spelling(msgspec.to_builtins(replace(spec, access_keys=keys)))))
     return digest.text
 
 
@@ -54,7 +55,8 @@ def stored_digest(name: FileName, versions: Collection[Version]) -> bytes:
 
 def _digest_of(name: FileName, one: Version) -> int:
     """Digests are combined by XOR, so the order of listings does not matter."""
-    facts = (str(name), one.s3_id, one.modified_ms, one.kind, one.etag, one.content_type, one.metadata, one.lock)
+    version_id = one.s3_id or NULL_ID
+    facts = (str(name), version_id, one.modified_ms, one.kind, one.etag, one.content_type, one.metadata, one.lock)
     return int.from_bytes(blake3(msgspec.json.encode(facts, order="sorted")).digest(_DIGEST_SIZE_BYTES))
 
 
@@ -85,8 +87,13 @@ async def stored_names(services: Services) -> AsyncIterator[FileName]:
                 yield FileName(bucket, one.path)
 
 
-def _with_parsed_policies(value: object, field: str = "") -> object:
-    """A start script sets its policies again, in another spelling than MinIO has stored."""
+def _in_one_spelling(value: object, field: str = "") -> object:
+    """A start script sets its policies again, and MinIO has stored them with lists and empty fields of its own."""
     if isinstance(value, dict):
-        return {name: _with_parsed_policies(one, name) for name, one in value.items()}
-    return comparable(value.encode()) if field == "policy" and isinstance(value, str) else value
+        fields = {name: _in_one_spelling(one, name) for name, one in value.items()}
+        if field == "Principal":
+            return fields.get("AWS", fields)
+        return {name: one for name, one in fields.items() if one or name not in ("Sid", "ID")}
+    if isinstance(value, list):
+        return _in_one_spelling(value[0]) if len(value) == 1 else [*map(_in_one_spelling, value)]
+    return _in_one_spelling(comparable(value.encode())) if field == "policy" and isinstance(value, str) else value

@@ -3,6 +3,7 @@
 import json
 import struct
 from contextlib import suppress
+from itertools import count
 from random import Random
 from uuid import UUID
 
@@ -10,7 +11,7 @@ import msgspec
 import pytest
 
 from dynafs.from_minio.importing.ledger import LEDGER_FILE
-from tests.support.catching_up import follower_in
+from tests.support.catching_up import follower_in, intercept_writes
 from tests.support.minio_config import READ, account, attached, group, policy, user
 from tests.support.xl_volumes import LOCKING, TIME_S, VERSIONING, XlVolume
 
@@ -129,21 +130,14 @@ class History:
             self.volume.put(f".minio.sys/config/{name}", json.dumps(document).encode())
 
 
-def kill_after(patch, committer, write_count):
-    """Let a pass end right after some writes."""
+def killing_after(write_count):
+    counts = count(1)
 
-    def counting(write):
-        async def counted(*words, **options):
-            nonlocal write_count
-            result = await write(*words, **options)
-            if (write_count := write_count - 1) == 0:
-                raise Killed
-            return result
+    def note(_):
+        if next(counts) == write_count:
+            raise Killed
 
-        return counted
-
-    for name in ("change", "commit", "commit_if"):
-        patch.setattr(committer, name, counting(getattr(committer, name)))
+    return note
 
 
 @pytest.mark.parametrize("seed", range(8))
@@ -155,7 +149,7 @@ async def test_catch_ups_equal_a_fresh_import(make_cluster, tmp_path, seed):
         for _ in range(random.randint(1, 12)):
             history.step()
         with pytest.MonkeyPatch.context() as patch, suppress(Killed):
-            kill_after(patch, follower.services.committer, random.choice([0, random.randint(1, 12)]))
+            intercept_writes(patch, follower.services, killing_after(random.choice([0, random.randint(1, 12)])))
             await follower.catch_up(history.volume)
     await follower.catch_up(history.volume)
     fresh = await follower_in(make_cluster, tmp_path / "fresh")
