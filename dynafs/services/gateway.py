@@ -32,7 +32,9 @@ class GatewayServices(RequestServices):
         )
         self.multipart = MultipartGateway(planner, self.uploads, self.open_uploads, self.clock)
         self.aliases = Aliases(self.records, self.committer, self.upgrade, self.buckets.own_quorum)
-        self.imports = ImportGateway(self.buckets, planner, self.uploader, self.committer, self.aliases, self.upgrade, self.gateway, self.records)
+        self.imports = ImportGateway(
+            self.buckets, planner, self.uploader, self.committer, self.aliases, self.upgrade, self.gateway, self.records
+        )
         self.import_check = ImportCheck(self.buckets, self.records, self.aliases, self.gateway)
         self.authorizer = Authorizer(self.bucket_access, self.bucket_policies, self.gateway, self.clock)
         self.authorize = self.authorizer.authorize

@@ -61,7 +61,9 @@ class Follower:
         gateway = self.services.gateway
         with suppress(NotFound):
             try:
-                version = await gateway.newest(name, version_id and await self.services.aliases.resolve(name, version_id))
+                version = await gateway.newest(
+                    name, version_id and await self.services.aliases.resolve(name, version_id)
+                )
             except VersionIsMarker:
                 return "marker"
             with closing(await gateway.open(name, version, [(0, version.size_bytes)])) as download:

@@ -13,7 +13,16 @@ from dynafs.core.files import FileName, Version
 from dynafs.core.files.history.ids import NULL_ID
 from dynafs.core.files.history.origins import Origin
 from dynafs.core.files.version import ETAG_DIGEST
-from dynafs.errors import DynafsError, NotFound, OutcomeUnknown, PreconditionFailed, RetentionInvalid, StoreFull, VersionLocked, WriteQuorumLost
+from dynafs.errors import (
+    DynafsError,
+    NotFound,
+    OutcomeUnknown,
+    PreconditionFailed,
+    RetentionInvalid,
+    StoreFull,
+    VersionLocked,
+    WriteQuorumLost,
+)
 from dynafs.from_minio.importing.client_changes import PAGE_VERSIONS, stored_digest
 from dynafs.from_minio.importing.differences import Stored, amendments, can_become, is_equal, uploads_in
 from dynafs.from_minio.importing.inventory import Change, Outcome
@@ -98,7 +107,9 @@ class ObjectCopier:
             with nullcontext() if self._only_uploads else in_place():
                 failed = await self._copy(name, versions, stored)
             outcome = _outcome(name, versions, stored, only_uploads=self._only_uploads)
-            if failed and await asyncio.to_thread(self._has_changed, name, [source for source, _ in failed]):
+            if not failed:
+                return outcome
+            if await asyncio.to_thread(self._has_changed, name, [source for source, _ in failed]):
                 return outcome._replace(is_pending=True)
             return outcome._replace(failures=[(subject_of(name, source.id), reason) for source, reason in failed])
 

@@ -147,10 +147,15 @@ class Inventory:
         return max(self._queue.count, self.seen_count)
 
     def add_pending(self, names: Iterable[FileName]) -> None:
-        """Take objects that the store has. They are stored all at once, by the next pass."""
+        """Take objects that the store has. They are stored all at once, by `commit` or the next pass."""
         nothing = msgspec.msgpack.encode(Tally())
         with self._using():
             self._db.executemany(_WRITE, ((_key_of(name), b"", b"", nothing, True) for name in names))
+
+    def commit(self) -> None:
+        """Store the pending objects at once."""
+        with self._using():
+            self._commit()
 
     def stored(self) -> Iterator[tuple[FileName, bytes, bool]]:
         """Yield each object that the store may have, the digest of its last outcome, and whether it is pending."""

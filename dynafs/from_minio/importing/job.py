@@ -5,30 +5,24 @@ import os
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
-from functools import partial
 from itertools import islice
 from pathlib import Path
 
-from msgspec.structs import replace
-
 from dynafs import __version__
-from dynafs.api.spec import Spec
-from dynafs.core.access.key import FIRST_KEY_NAME, ROOT_KEY
-from dynafs.core.files.bucket_fields import CREATED
-from dynafs.core.files.versioning import Versioning
-from dynafs.errors import DynafsError, NotFound
+from dynafs.errors import DynafsError
 from dynafs.errors.counts import counted
 from dynafs.errors.messages import message_of
 from dynafs.from_minio.importing.changes import ChangeCheck, changes_in, survey_as_imported
-from dynafs.from_minio.importing.copying import ObjectCopier, patiently
+from dynafs.from_minio.importing.copying import ObjectCopier
+from dynafs.from_minio.importing.inventory import Change, Inventory
 from dynafs.from_minio.importing.ledger import Ledger
 from dynafs.from_minio.importing.progress import Progress
 from dynafs.from_minio.importing.report import REPORT_FILE, ImportRefused, Report
 from dynafs.from_minio.importing.room import Room, full_disk_refusal
 from dynafs.from_minio.importing.server_plan import Root
 from dynafs.from_minio.importing.state import IMPORTER, ImportState, read_state, traces_in, write_state
+from dynafs.from_minio.importing.store_settings import StoreSettings
 from dynafs.from_minio.importing.survey import Finding, PlannedObject, Survey, open_volume
-from dynafs.from_minio.users.keys import is_same_key
 from dynafs.from_minio.volume import Volume
 from dynafs.from_minio.volume.first_choice import FirstVolume
 from dynafs.local.observe.events import get_logger
@@ -104,15 +98,16 @@ class ImportJob:
             elif state.importer < IMPORTER:
                 await self._take_over(survey)
             self._check_unchanged(survey)
-            await self._apply(Spec({name: one.first_spec for name, one in survey.buckets.items()}))
-            await self._apply_users(survey.server.users)
+            with Inventory(self._stores[0]) as inventory:
+                settings = StoreSettings(self._services, inventory)
+                await settings.prepare(survey)
             ledger = await self._copy(survey, report, is_resumed=bool(state.fingerprint))
             for line in survey.accounts.lines():
                 report.say(line)
             report.check(str(self._report_path))
             if (later := await asyncio.to_thread(traces_in, state.paths)) != traces:
                 self._check_unchanged(await self._survey(Report()))
-            await self._finish_buckets(survey)
+            await settings.finish(survey)
             await asyncio.to_thread(ledger.write, self._stores)
             skipped = f"{counted(report.refused_count, 'item')} skipped"
             report.say(f"complete: the volume has {survey.summary}; {skipped}")
@@ -170,12 +165,21 @@ class ImportJob:
         survey = await self._open(Report())
         progress = Progress(totals.version_count, totals.size_bytes)
         self._look = progress.look
-        copier = ObjectCopier(self._services, report, totals.accounts, progress, is_resumed=is_resumed)
+        copier = ObjectCopier(self._services, survey.volume, progress, is_skipping=report.is_skipping)
+        ledger = Ledger()
         queue = asyncio.Queue[PlannedObject | None](BATCH_OBJECTS)
 
         async def work() -> None:
             while (planned := await queue.get()) is not None:
-                await copier.copy(planned)
+                outcome = await copier.copy(Change(planned.name, planned, is_resumed))
+                for fact in outcome.carried:
+                    ledger.add(fact)
+                for note in outcome.notes:
+                    report.note(*note)
+                for failure in outcome.failures:
+                    report.refuse(*failure)
+                totals.accounts.add(planned.entry, planned.refused_count, times=-1)
+                totals.accounts.add(planned.entry, planned.refused_count + len(outcome.failures))
 
         try:
             async with asyncio.TaskGroup() as workers:
@@ -188,38 +192,7 @@ class ImportJob:
         except ExceptionGroup as group:
             raise group.exceptions[0] from None
         self._check_unchanged(survey)
-        return copier.ledger
-
-    async def _finish_buckets(self, survey: Survey) -> None:
-        for name, plan in survey.buckets.items():
-            if plan.created_ms:
-                await patiently(partial(self._services.bucket_settings.change, name, CREATED, str(plan.created_ms)))
-        for name, since_ms in survey.versioned_since_ms.items():
-            # Otherwise `--at` would take all earlier history for lost.
-            await patiently(partial(self._services.versioning.change, name, partial(_enabled_since, since_ms)))
-        await self._apply(Spec({name: plan.spec for name, plan in survey.buckets.items()}))
-
-    async def _apply_users(self, spec: Spec) -> None:
-        """An earlier attempt may have had other root variables, or an earlier release. No client has used its keys."""
-        present = (await patiently(self._services.provisioner.export)).access_keys
-        keys = dict(spec.access_keys)
-        roots = [key_id for key_id, key in present.items() if key.name == FIRST_KEY_NAME and key_id not in keys]
-        for key_id, key in spec.access_keys.items():
-            if roots and key.parent and key.parent not in keys and key.parent not in roots:
-                keys[key_id] = replace(key, parent=roots[0])
-            if key_id in present and not is_same_key(present[key_id], keys[key_id].parent or ""):
-                with suppress(NotFound):
-                    await patiently(partial(self._services.access_keys.revoke, key_id))
-        await self._apply(replace(spec, access_keys=keys))
-
-    async def _apply(self, spec: Spec) -> None:
-        provisioner = self._services.provisioner
-
-        async def apply_some() -> bool:
-            return (await provisioner.apply(await provisioner.plan(spec, ROOT_KEY, prune=False), [])).is_complete
-
-        while not await patiently(apply_some):
-            pass
+        return ledger
 
     async def _check(self) -> None:
         """Refuse to hide what MinIO has stored since the import."""
@@ -251,10 +224,6 @@ def _explained(error: DynafsError | OSError) -> list[str]:
     if isinstance(error, OSError) and error.errno in FULL_ERRNOS:
         error = full_disk_refusal()
     return [message_of(error), *(error.details if isinstance(error, ImportRefused) else ())]
-
-
-def _enabled_since(since_ms: int, versioning: Versioning) -> Versioning:
-    return replace(versioning, enabled_ms=min(since_ms, versioning.enabled_ms))
 
 
 async def _objects_in(findings: Iterator[Finding]) -> AsyncIterator[PlannedObject]:

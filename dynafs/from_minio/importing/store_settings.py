@@ -45,8 +45,7 @@ class StoreSettings:
 
     async def finish(self, survey: Survey) -> str:
         """Set everything, and remove what MinIO no longer has. Return the `settings_digest` of the result."""
-        services = self._services
-        export = partial(services.provisioner.export, with_secrets=True)
+        export = partial(self._services.provisioner.export, with_secrets=True)
         present = await patiently(export)
         plans = self._plans(survey)
         spec = Spec({name: replace(one.spec, minio_policy=one.spec.minio_policy or "") for name, one in plans.items()})
@@ -54,13 +53,7 @@ class StoreSettings:
             spec = _whole_spec(survey.server.users, spec, present)
             await patiently(partial(self._remove_obstacles, spec, present))
         has_changed = await self._apply(spec)
-        since_ms = survey.versioned_since_ms
-        for name, plan in plans.items():
-            if plan.created_ms:
-                await patiently(partial(services.bucket_settings.change, name, CREATED, str(plan.created_ms)))
-            if name in since_ms:
-                change = partial(_enabled_since, min(since_ms[name], services.clock.wall_ms()))
-                await patiently(partial(services.versioning.change, name, change))
+        await patiently(partial(self._set_dates, survey))
         is_same = not has_changed and present.buckets.keys() <= spec.buckets.keys()
         return settings_digest(present if is_same else await patiently(export))
 
@@ -110,6 +103,17 @@ class StoreSettings:
             if known is not key and not is_same_key(known, key.parent or ""):
                 with suppress(NotFound):
                     await self._services.access_keys.revoke(key_id)
+
+    async def _set_dates(self, survey: Survey) -> None:
+        services = self._services
+        known_ms = survey.versioned_since_ms
+        for name, plan in self._plans(survey).items():
+            if plan.created_ms:
+                await services.bucket_settings.change(name, CREATED, str(plan.created_ms))
+            if plan.is_versioned:
+                enabled_ms = (await services.buckets.versioning(name)).enabled_ms
+                since_ms = known_ms.get(name) or max(enabled_ms, survey.last_nulls_ms.get(name, 0) + 1)
+                await services.versioning.change(name, partial(_enabled_since, min(since_ms, services.clock.wall_ms())))
 
     async def _apply(self, spec: Spec) -> bool:
         """Return whether anything had to change."""

@@ -73,7 +73,7 @@ class Survey:
         self.volume = volume
         #: for each bucket, when it got its first version with an id, and its last null version
         self._first_ids_ms: dict[str, int] = {}
-        self._last_nulls_ms: dict[str, int] = {}
+        self.last_nulls_ms: dict[str, int] = {}
         self._report = report
         self.fingerprint = fingerprint or SetFingerprint()
         self.accounts = Accounts()
@@ -94,7 +94,7 @@ class Survey:
     @property
     def versioned_since_ms(self) -> dict[str, int]:
         """For each bucket with version ids, the time from which on its versioning is known to have been enabled."""
-        return {name: max(first, self._last_nulls_ms.get(name, 0) + 1) for name, first in self._first_ids_ms.items()}
+        return {name: max(first, self.last_nulls_ms.get(name, 0) + 1) for name, first in self._first_ids_ms.items()}
 
     def findings(self) -> Iterator[Finding]:
         """Yield all that the buckets' folders have, and report what is not carried."""
@@ -118,7 +118,7 @@ class Survey:
         self.size_bytes += tally.size_bytes
         if tally.first_id_ms:
             self._first_ids_ms[bucket] = min(self._first_ids_ms.get(bucket, tally.first_id_ms), tally.first_id_ms)
-        self._last_nulls_ms[bucket] = max(self._last_nulls_ms.get(bucket, 0), tally.last_null_ms)
+        self.last_nulls_ms[bucket] = max(self.last_nulls_ms.get(bucket, 0), tally.last_null_ms)
         tally.write_to(report)
 
     def unplaced_files(self) -> Iterator[Stray]:

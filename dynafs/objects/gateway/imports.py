@@ -9,12 +9,11 @@ from functools import partial
 from msgspec.structs import replace
 
 from dynafs.cluster.coordinator.commit import Committer
+from dynafs.cluster.coordinator.records import ReplicatedRecords
 from dynafs.core.causality.stamp import COUNTER_BITS
 from dynafs.core.files import FileName, Version
 from dynafs.core.files.history.changes import Add, Purge, Recount, SetLegalHold
 from dynafs.core.files.history.ids import NULL_ID
-from dynafs.cluster.coordinator.records import ReplicatedRecords
-from dynafs.objects.gateway.files import FileGateway
 from dynafs.core.files.history.origins import Origin
 from dynafs.core.files.version import MODIFIED_FIELD, ORIGIN_FIELD
 from dynafs.core.wire.features import IMPORTED_VERSIONS
@@ -23,6 +22,7 @@ from dynafs.objects.catalog.buckets import Buckets
 from dynafs.objects.catalog.upgrade_gate import UpgradeGate
 from dynafs.objects.contents.chunker import BodyInfo
 from dynafs.objects.contents.upload import Uploader
+from dynafs.objects.gateway.files import FileGateway
 from dynafs.objects.gateway.planner import Planner
 from dynafs.objects.gateway.requests import Write
 
@@ -50,7 +50,9 @@ class ImportGateway:
         self._files = files
         self._records = records
 
-    async def add(self, name: FileName, origin: Origin, draft: Version, contents: AsyncIterator[bytes] | bytes) -> Version:
+    async def add(
+        self, name: FileName, origin: Origin, draft: Version, contents: AsyncIterator[bytes] | bytes
+    ) -> Version:
         """Make a version or a delete marker current, and return it. The versions of a file must be added oldest first.
 
         draft: has the size, type, ETag, metadata and lock; a tombstone for a marker. Its retention may have ended.

@@ -17,7 +17,8 @@ from tests.support.xl_volumes import LOCKING, TIME_S, VERSIONING, XlVolume
 
 SUSPENDED = VERSIONING.replace(b"Enabled", b"Suspended")
 RETAINING = LOCKING.replace(
-    b"</ObjectLockC", b"<Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockC"
+    b"</ObjectLockC",
+    b"<Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockC",
 )
 PUBLIC = '{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":["*"]},"Action":["s3:%s"],"Resource":["arn:aws:s3:::BUCKET/*"]}]}'  # noqa: E501
 EXPIRY = "<LifecycleConfiguration><Rule><ID>r</ID><Status>Enabled</Status><Expiration><Days>%d</Days></Expiration></Rule></LifecycleConfiguration>"  # noqa: E501
@@ -56,7 +57,15 @@ class History:
             locked = {"VersioningConfigXML": VERSIONING, "ObjectLockConfigXML": LOCKING}
             self.buckets[bucket] = {"Created": created} | pick([{}, {}, {"VersioningConfigXML": VERSIONING}, locked])
             self.volume.make_bucket(bucket, **self.buckets[bucket])
-        steps = {self.put: 8, self.delete: 3, self.purge: 4, self.amend: 6, self.configure: 4, self.drop: 1, self.iam: 2}
+        steps = {
+            self.put: 8,
+            self.delete: 3,
+            self.purge: 4,
+            self.amend: 6,
+            self.configure: 4,
+            self.drop: 1,
+            self.iam: 2,
+        }
         self.random.choices(list(steps), list(steps.values()))[0](bucket)
 
     def _write(self, path, version_id, parts, time_s, headers):
@@ -92,7 +101,12 @@ class History:
         changes = [{"X-Amz-Tagging": pick(["", "a=1", "a=2&b=3"])}, {"X-Amz-Meta-Copy": pick("xy")}]
         if "ObjectLockConfigXML" in self.buckets[path.partition("/")[0]]:
             until = f"{pick([2021, 2022, 2098, 2099])}-01-01T00:00:00Z"
-            changes += [{HOLD: "ON"}, {HOLD: pick(["OFF", ""])}, {MODE: "GOVERNANCE", UNTIL: until}, {MODE: "", UNTIL: ""}]
+            changes += [
+                {HOLD: "ON"},
+                {HOLD: pick(["OFF", ""])},
+                {MODE: "GOVERNANCE", UNTIL: until},
+                {MODE: "", UNTIL: ""},
+            ]
         change = pick(changes)
         is_redated = "X-Amz-Meta-Copy" in change and pick([True, False])
         self._write(path, version_id, parts, self.time_s if is_redated else time_s, headers | change)
@@ -122,7 +136,9 @@ class History:
         for name in users:
             files |= user(name, pick(["on", "off"])) | pick([{}, attached(f"users/{name}", pick(policies))])
         for name in sorted({"eve", "robot"} - {*users}) if users else ():
-            files |= pick([{}, account(name, pick(users), pick([None, READ]), pick(["1970", "2099"]) + "-01-01T00:00:00Z")])
+            files |= pick(
+                [{}, account(name, pick(users), pick([None, READ]), pick(["1970", "2099"]) + "-01-01T00:00:00Z")]
+            )
         if pick([True, False]):
             files |= group("team", *users[: pick([0, 1, 3])]) | pick([{}, attached("groups/team", pick(policies))])
         self.volume.remove(".minio.sys/config")

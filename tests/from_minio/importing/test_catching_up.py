@@ -50,7 +50,7 @@ def volume(tmp_path):
     volume.make_bucket("plain", PolicyConfigJSON=policy_of(RESPELLED).encode(), QuotaConfigJSON=b'{"quota":1000}')
     volume.make_bucket("vault", VersioningConfigXML=VERSIONING, ObjectLockConfigXML=LOCKING)
     volume.put("plain/a", b"first")
-    volume.put("vault/doc", b"first", id=A)
+    volume.put("vault/doc", b"first", id=A, time_s=TIME_S - 1)
     configure(volume, user("ann") | account("robot", "ann") | policy("own") | attached("users/ann", "own"))
     return volume
 
@@ -76,7 +76,7 @@ WEAKENINGS = {
     "shortened": lambda volume, mode: volume.put("vault/doc", b"kept", id=B, headers=retained(mode, 2097)),
     "unlocked": lambda volume, _: volume.put("vault/doc", b"kept", id=B),
     "replaced": lambda volume, mode: volume.put("vault/doc", b"other", id=B, headers=retained(mode)),
-    "preceded": lambda volume, _: volume.put("vault/doc", b"early", id=C, time_s=TIME_S - 1),
+    "preceded": lambda volume, _: volume.put("vault/doc", b"early", id=C, time_s=TIME_S - 2),
     "bucket deleted": lambda volume, _: volume.remove("vault"),
     "bucket made again": lambda volume, _: remake_vault(volume),
 }
@@ -141,7 +141,7 @@ async def test_catch_up_sends_no_event_and_passes_the_quota(store, client, volum
     await store.catch_up(volume)
     await client.set_target("hook", "http://127.0.0.1:9/")
     for bucket in ("plain", "vault"):
-        await client.set_notifications(bucket, [NotificationRule(target="hook", events=EVENTS)])
+        await client.set_notifications(bucket, [NotificationRule(target="hook")])
     announced = []
     prepare = Announcer.prepare
     monkeypatch.setattr(Announcer, "prepare", lambda *words: announced.append(words[1]) or prepare(*words))
@@ -158,7 +158,7 @@ async def test_catch_up_sends_no_event_and_passes_the_quota(store, client, volum
 
 
 async def test_what_the_variables_have_created_stays(store, client, volume):
-    root = KeySpec(name=FIRST_KEY_NAME, secret="secret-of-the-root", rights=("operate",))
+    root = KeySpec(name=FIRST_KEY_NAME, secret="secret-of-the-root", grants={}, rights=("operate",))
     await client.apply_spec(Spec({"own": BucketSpec()}, {"admin": root}))
     await store.catch_up(volume)
     volume.remove(".minio.sys/config")
