@@ -23,6 +23,7 @@ TYPED_TOOLS = (
     "tools/stress/memory.py",
     "tools/bench/minio_cluster.py",
     "tools/bench/minio_import.py",
+    "tools/bench/minio_switch.py",
     "tools/bench/mixed",
     "tools/bench/peers",
     "tools/bench/programs.py",

@@ -41,15 +41,20 @@ class Work(NamedTuple):
 
 
 class Disk:
-    """A disk for the folder `path`. It starts without delays, and lasts until the stack is closed."""
+    """A disk for the folder `path`. It starts without delays, and lasts until the stack is closed.
 
-    def __init__(self, work: Path, path: Path, stack: ExitStack) -> None:
+    image: a file that keeps its contents. It is formatted if it is missing.
+    """
+
+    def __init__(self, work: Path, path: Path, stack: ExitStack, image: Path | None = None) -> None:
         self.path = path
         control, size_bytes = os.memfd_create("control"), 8 * (1 + len(Work._fields))
         stack.callback(os.close, control)
         os.ftruncate(control, size_bytes)
         self._control = memoryview(mmap.mmap(control, size_bytes)).cast("q")
-        self._device = stack.enter_context(_loop_device(stack.enter_context(_slow_image(work, control))))
+        if image is None:
+            image = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=work)), "image")
+        self._device = stack.enter_context(_loop_device(stack.enter_context(_slow_image(work, image, control))))
 
     @property
     def work(self) -> Work:
@@ -97,13 +102,15 @@ def mounted_disks(work: Path, paths: Sequence[Path]) -> Iterator[list[Disk]]:
 
 
 @contextmanager
-def _slow_image(work: Path, control: int) -> Iterator[Path]:
-    with tempfile.NamedTemporaryFile(dir=work) as image, tempfile.NamedTemporaryFile(dir=work) as slow:
-        image.truncate(SIZE_BYTES)
-        _run("mkfs.ext4", "-q", "-E", "assume_storage_prezeroed=1", image.name)
+def _slow_image(work: Path, image: Path, control: int) -> Iterator[Path]:
+    if not image.exists():
+        with image.open("wb") as file:
+            file.truncate(SIZE_BYTES)
+        _run("mkfs.ext4", "-q", "-E", "assume_storage_prezeroed=1", image)
+    with tempfile.NamedTemporaryFile(dir=work) as slow:
         # Mounts of its own: as the last process of ours, a killed emulator would wait for itself to unmount ext4.
         # A session of its own: the kernel shares processor time by sessions, and busy nodes must not slow a disk.
-        command = ["unshare", "--mount", str(work / EMULATOR), image.name, slow.name, str(control)]
+        command = ["unshare", "--mount", str(work / EMULATOR), str(image), slow.name, str(control)]
         with subprocess.Popen(command, stdout=subprocess.PIPE, pass_fds=[control], start_new_session=True) as emulator:
             try:
                 if not (emulator.stdout and emulator.stdout.readline()):
