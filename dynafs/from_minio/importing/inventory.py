@@ -9,6 +9,7 @@ import errno
 import os
 import sqlite3
 import threading
+import time
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -228,13 +229,13 @@ class Inventory:
             )
 
     def _sweep(self, tree: XlTree) -> Iterator[list[Visit]]:
-        sweep = Sweep(tree, self._queue.add)
+        sweep = Sweep(tree, self._queue.add, time.time_ns)
         for folder in self._survey.folders:
             self._queue.add(folder)
         for keys in self._queue.batches():
             query = f"SELECT stamp FROM folders WHERE NOT is_pending AND path IN ({','.join('?' * len(keys))})"  # noqa: S608
             known = {stamp for (stamp,) in self._db.execute(query, keys) if stamp}
-            looks = sweep.looks([os.fsdecode(key) for key in keys])
+            looks = [sweep.look(os.fsdecode(key)) for key in keys]
             changed = [one for one in looks if self._in_context(one.path, one.stamp) not in known]
             self.seen_count += len(keys)
             yield from sweep.visits(changed) if changed else [[]]

@@ -1,14 +1,13 @@
 """Reads many folders of the layout `xl` at a time, and skips the objects that have not changed.
 
 A hard disk takes as long for a seek as for a megabyte. So each step is taken for a whole batch, in the order of the
-inodes, and the kernel is asked for many files before the first is read.
+inodes, and the kernel is asked for many files before the first is read. Threads would upset that order.
 
 A stamp is a digest of the inode, size and times of an object's folder and of its xl.meta, on every drive. The folder's
 times alone would not do, since old releases rewrite xl.meta in place.
 """
 
 import os
-import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import NamedTuple, TypeVar
@@ -63,22 +62,20 @@ class Visit(NamedTuple):
 class Sweep:
     """Reads the folders that its caller names, and tells it of their subfolders."""
 
-    def __init__(self, tree: XlTree, on_subfolder: Callable[[str, int], None]) -> None:
+    def __init__(self, tree: XlTree, on_subfolder: Callable[[str, int], None], now_ns: Callable[[], int]) -> None:
         """on_subfolder: gets the path and an inode of each, possibly several times."""
         self._tree = tree
+        self._now_ns = now_ns
         self._on_subfolder = on_subfolder
         self._unlisted: dict[str, dict[Drive, str]] = {}
 
-    def looks(self, paths: Sequence[str]) -> list[Look]:
-        """Take the stamps of some folders. That opens nothing."""
-        return [self._look(path) for path in paths]
-
-    def _look(self, path: str) -> Look:
+    def look(self, path: str) -> Look:
+        """Take the stamp of a folder. That opens nothing."""
         folder = folder_of(path)
         facts = []
         metas = []
         size_bytes = 0
-        limit_ns = time.time_ns() - STAMP_AGE_NS_MIN
+        limit_ns = self._now_ns() - STAMP_AGE_NS_MIN
         is_certain = not self._unlisted_above(path)
         for drive in self._tree.drives:
             meta_path = f"{drive.root}/{folder}/{META_FILE}"
@@ -105,7 +102,7 @@ class Sweep:
         """An object that a running MinIO changes while it is read can seem damaged."""
         for _ in range(READS_MAX):
             visits = self._visit(look)
-            if not any(map(_has_obstacle, visits[0].found)) or (later := self._look(look.path)).digest == look.digest:
+            if not any(map(_has_obstacle, visits[0].found)) or (later := self.look(look.path)).digest == look.digest:
                 break
             look = later
         return visits
