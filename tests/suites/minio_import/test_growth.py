@@ -75,6 +75,21 @@ async def test_store_grows_to_three_machines_and_keeps_its_address_and_administr
     assert fetched(c, "10.9.0.2", SECRET_CHANGED) == "first 200"
 
 
+async def test_machine_with_several_drives_and_another_password_joins(first, add_machine):
+    b = add_machine("b", "10.9.0.2")
+    b.shell(f"mkdir {b.data}; mount -t tmpfs disk {b.data}")
+    await serve(first, "--advertise", "10.9.0.1")
+    await serve(
+        b, *new_disks(b), "--join", await first.run("join-token"), login=SECRET_CHANGED, event="machine.waiting"
+    )
+    await until(lambda: b.log.count("is ignored: the first machine") == 3)
+    await first.wait_for("ring status", lambda found: "b-3" in str(found) and "b-2" in str(found))
+    await follow(first, (await first.wait_for("status", lambda found: "join b" in found["next_step"]))["next_step"])
+    await first.wait_for("status", is_settled(3, 4))
+    assert fetched(b, "10.9.0.2") == "first 200"
+    await b.stop()
+
+
 async def test_plan_names_a_newcomer_that_members_cannot_reach(first, add_machine):
     b, c = add_machine("b", "10.9.0.2"), add_machine("c", "10.9.0.3")
     await serve(first, "--advertise", "10.9.0.1")
