@@ -4,12 +4,13 @@ import asyncio
 import json
 import os
 import signal
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from threading import Event
 
+from dynafs.cluster.jobs.overdue import EXCUSED_S
 from dynafs.config.imported_store import STORE_FOLDER, is_imported, store_in
 from dynafs.config.problems import Problems
 from dynafs.errors import DynafsError, StoreRefused
@@ -17,22 +18,29 @@ from dynafs.from_minio.importing.job import POLL_S, ImportJob, wait_for_import
 from dynafs.from_minio.importing.room import ELSEWHERE
 from dynafs.from_minio.importing.server_plan import Root
 from dynafs.from_minio.importing.state import ImportState, begin_state, read_state, traces_in, write_state
+from dynafs.from_minio.importing.turns import take_turn_to_start
 from dynafs.from_minio.volume.model import SYSTEM
+from dynafs.from_minio.volume.volume import last_write_s, traces_of_use
+from dynafs.launch.discarding import discard
 from dynafs.launch.errors import LaunchFailed, message_with_advice
 from dynafs.launch.machine.disks import DiskCalls
-from dynafs.launch.older_import import has_older_import, mark_before_serving
+from dynafs.launch.older_import import follow_older_import, has_older_import, mark_before_serving
 from dynafs.launch.provisioning import Provisions
 from dynafs.local.observe.service_manager import is_supervised
-from dynafs.local.storage.directory import is_in_use
+from dynafs.local.storage.directory import NODE_FOLDER_PREFIX, is_in_use
 from dynafs.local.storage.first_start import was_used
 from dynafs.services import Services
 
 #: Internal: the data directories with the state of an incomplete import. The node of the first carries it out.
 STORES_VARIABLE = "_DYNAFS_IMPORT_STORES"
-#: Internal: `dynafs minio import` wants the nodes to stop when the import is complete.
+#: Internal: `dynafs minio import` wants the nodes to stop after one pass.
 ONLY_VARIABLE = "_DYNAFS_IMPORT_ONLY"
 #: Tells the main process that the import has failed. The state cannot, if its disk is full.
 FAILED_SIGNAL = signal.SIGUSR1
+#: How often one command starts the nodes, if it has to discard the store in between.
+STARTS_MAX = 3
+#: Pause between two looks for writes of MinIO.
+WATCH_S = 5.0
 
 
 class GivenDirectories:
@@ -100,26 +108,41 @@ def present_state(found: GivenDirectories) -> ImportState | None:
     return state
 
 
-@contextmanager
-def resuming_import(found: GivenDirectories) -> Iterator[None]:
-    """Let the nodes that run in the block complete an import. Raise LaunchFailed if they have refused to."""
-    try:
-        state = None if is_supervised() else present_state(found)
-    except (DynafsError, OSError) as error:
-        raise LaunchFailed(message_with_advice(error)) from None
-    if state is None or state.phase == "complete":
-        yield
-        return
-    os.environ[STORES_VARIABLE] = json.dumps([str(store.absolute()) for store in found.imported])
+def run_importing(found: GivenDirectories, run: Callable[[], None]) -> None:
+    """Run the nodes, and let them carry out an import. Raise LaunchFailed if they have refused to."""
+    for _ in range(STARTS_MAX):
+        try:
+            state = None if is_supervised() else _state_to_start_with(found)
+        except (DynafsError, OSError) as error:
+            raise LaunchFailed(message_with_advice(error), getattr(error, "details", [])) from None
+        if state is None or state.phase == "complete":
+            run()
+            return
+        os.environ[STORES_VARIABLE] = json.dumps([str(store.absolute()) for store in found.imported])
+        if not _run_nodes(found.imported, run).is_discarding:
+            return
+    raise LaunchFailed(f"MinIO's changes have required {STARTS_MAX} fresh imports in a row; stop it, and start again")
+
+
+def _state_to_start_with(found: GivenDirectories) -> ImportState | None:
+    if found.imported and ONLY_VARIABLE not in os.environ:
+        take_turn_to_start(found.imported)
+    state = present_state(found)
+    return discard(found.imported, state) if state is not None and state.is_discarding else state
+
+
+def _run_nodes(stores: Sequence[Path], run: Callable[[], None]) -> ImportState:
     has_failed = Event()
     signal.signal(FAILED_SIGNAL, lambda *_: has_failed.set())
-    yield
-    if (state := read_state(found.imported)) is not None and state.refusal:
+    run()
+    state = read_state(stores) or ImportState()
+    if state.refusal:
         raise LaunchFailed(state.refusal[0], state.refusal[1:])
-    if has_failed.is_set():
-        message = f"the import has stopped, and {found.imported[0]} cannot be written; the next start resumes it"
+    if has_failed.is_set() and not state.is_discarding:
+        message = f"the import has stopped, and {stores[0]} cannot be written; the next start resumes it"
         details = ["the event import.stopped in the log has the reason", f"if the disk is full, {ELSEWHERE}"]
         raise LaunchFailed(message, details)
+    return state
 
 
 def importer_of(data: Path) -> Callable[[Services], Awaitable[None]] | None:
@@ -127,19 +150,26 @@ def importer_of(data: Path) -> Callable[[Services], Awaitable[None]] | None:
     stores = [Path(one) for one in json.loads(os.environ.get(STORES_VARIABLE, "[]"))]
     if (state := read_state(stores or ([] if is_supervised() else [data]))) is None or state.phase == "complete":
         return partial(_open, data) if has_older_import(data) else None
-    if not stores:
+    if not stores and (state.has_served or not state.is_current):
         raise StoreRefused(f"the import into {data} is not complete; `dynafs serve --data {data}` resumes it")
-    return partial(_lead, stores) if data.absolute() == stores[0] else partial(_follow, data, stores)
+    return partial(_take_part, data.absolute(), stores or [data.absolute()], state)
+
+
+async def _take_part(data: Path, stores: Sequence[Path], state: ImportState, services: Services) -> None:
+    if not state.has_served:
+        # A prepared store may have waited for weeks. Like a new one, it trusts the clock, and has missed no work.
+        services.jumps.accept()
+        services.jobs.logbook.excuse(services.clock.wall_ms() + round(1000 * EXCUSED_S))
+    if data == stores[0]:
+        await _lead(stores, services)
+    else:
+        await wait_for_import(stores)
+        await _open(data, services)
 
 
 async def _open(data: Path, services: Services) -> None:
     await mark_before_serving(data, services)
     services.status.is_importing = False
-
-
-async def _follow(data: Path, stores: Sequence[Path], services: Services) -> None:
-    await wait_for_import(stores)
-    await _open(data, services)
 
 
 async def _lead(stores: Sequence[Path], services: Services) -> None:
@@ -151,12 +181,40 @@ async def _lead(stores: Sequence[Path], services: Services) -> None:
     assert state is not None
     key = Provisions.of(os.environ, Problems()).key
     root = Root(key.key_id, key.secret) if key else Root()
-    is_complete = await ImportJob(services, stores, state, root).run()
-    if is_complete and ONLY_VARIABLE not in os.environ:
+    is_only = ONLY_VARIABLE in os.environ
+    is_done = await ImportJob(services, stores, state, root, is_only=is_only).run()
+    if is_done and not is_only:
         status.import_progress = ""
         await _open(stores[0], services)
         return
     main_pid = os.getppid() if is_supervised() else os.getpid()
-    if not is_complete:
+    if not is_done:
         os.kill(main_pid, FAILED_SIGNAL)
     os.kill(main_pid, signal.SIGTERM)
+
+
+async def after_import(data: Path, services: Services) -> None:
+    """Do what a node does for an imported store while it serves."""
+    await asyncio.gather(follow_older_import(data, services), _watch_minio(data, services))
+
+
+async def _watch_minio(data: Path, services: Services) -> None:
+    """Tell the status if MinIO writes to its volume, for as long as that is in sight."""
+    status = services.status
+    while status.is_importing:  # noqa: ASYNC110
+        await asyncio.sleep(POLL_S)
+    state = None
+    with suppress(StoreRefused):  # the machine has started by the copy on another disk
+        state = await asyncio.to_thread(read_state, [data.parent if data.name.startswith(NODE_FOLDER_PREFIX) else data])
+    if state is None:
+        return
+    before = await asyncio.to_thread(_last_writes, state.paths)
+    has_written = not await asyncio.to_thread(lambda: state.is_current or state.is_removing)
+    while later := await asyncio.to_thread(_last_writes, state.paths):
+        status.is_minio_writing = has_written or any(before.get(drive, one) != one for drive, one in later.items())
+        await asyncio.sleep(WATCH_S)
+    status.is_minio_writing = False
+
+
+def _last_writes(drives: Sequence[Path]) -> dict[Path, float]:
+    return {drive: last_write_s(drive) for drive in drives if traces_of_use(drive)}

@@ -18,7 +18,7 @@ from dynafs.config.endpoint import endpoint_of
 from dynafs.errors import ConfigError, DynafsError
 from dynafs.launch.errors import LaunchFailed, message_with_advice
 from dynafs.launch.habits import UNUSED_VOLUME_VARIABLE
-from dynafs.launch.imported import importer_of
+from dynafs.launch.imported import after_import, importer_of
 from dynafs.launch.installed import InstalledVersion
 from dynafs.launch.interpreter import own_command, own_environment
 from dynafs.launch.kept_login import login_warnings, remember_login
@@ -26,7 +26,6 @@ from dynafs.launch.loop_watch import LoopWatch
 from dynafs.launch.machine.copies import check_single
 from dynafs.launch.managed import ManagedDirectory
 from dynafs.launch.memory import warn_of_memory_limit
-from dynafs.launch.older_import import follow_older_import
 from dynafs.launch.options import Launch
 from dynafs.launch.origins import origins_of
 from dynafs.launch.own_ports import taken_ports
@@ -128,7 +127,7 @@ async def _serve(settings: Settings, launch: Launch, greet: Greet) -> bool:
         origins=origins,
         is_provisioning=managed is not None and _is_provisioning(managed),
         importer=importer_of(data),
-        after_import=partial(follow_older_import, data),
+        after_import=partial(after_import, data),
     )
 
 

@@ -193,7 +193,16 @@ class HealingServices(GatewayServices):
             OwnDeletes(self.audit_logs.expiry, self.clock, LIFECYCLE_KEY),
         )
         self.lifecycle = LifecycleKeeper(
-            cluster, store, self.lister, passes, jobs, self._cluster_throttle, self.upgrade, self.clocks, pauses
+            cluster,
+            store,
+            self.lister,
+            passes,
+            jobs,
+            self._cluster_throttle,
+            self.upgrade,
+            self.clocks,
+            pauses,
+            self.status,
         )
         self._serve(self.lifecycle.changes, pauses)
 

@@ -37,7 +37,7 @@ class Follower:
         survey = Survey(open_volume(volume.drives), Root(), report)
         report.check("")
         modes = {"is_skipping": report.is_skipping, "only_uploads": new_buckets is not None}
-        copier = ObjectCopier(self.services, survey.volume, Progress(0, 0), **modes)
+        copier = ObjectCopier(self.services, survey.volume, Progress(), **modes)
         with Inventory(self.folder) as inventory:
             settings = StoreSettings(self.services, inventory, new_buckets)
             await settings.prepare(survey)

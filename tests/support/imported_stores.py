@@ -7,14 +7,13 @@ import pytest
 
 from dynafs.client import DynafsClient
 from dynafs.config.endpoint import ENDPOINT_FILE, MANAGED_FOLDER, Endpoint
-from dynafs.from_minio.importing import job
+from dynafs.from_minio.importing import inventory, source
 from dynafs.from_minio.importing.changes import survey_as_imported
 from dynafs.from_minio.importing.job import ImportJob
 from dynafs.from_minio.importing.ledger import LEDGER_FILE
 from dynafs.from_minio.importing.report import REPORT_FILE, SKIP_VARIABLE
 from dynafs.from_minio.importing.server_plan import Root
 from dynafs.from_minio.importing.state import IMPORTER, ImportState, begin_state, read_state, write_state
-from dynafs.from_minio.importing.survey import open_volume
 from dynafs.from_minio.volume.first_choice import FirstVolume
 from dynafs.from_minio.volume.volume import bucket_folders
 from tests.support.cli.in_process import dynafs
@@ -58,17 +57,18 @@ class ImportedStore:
     async def take_over_as_1_1_0(self, drives, *, is_skipping=False):
         """Import with that release's choice of versions. tests/suites/minio_import has the release itself."""
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(job, "open_volume", lambda paths, _: open_volume(paths, FirstVolume))
+            patch.setattr(source, "Volume", FirstVolume)
+            patch.setattr(inventory, "XlTree", ())  # so that the pass takes the plain walk of that release
             assert await self.take_over(drives, is_skipping=is_skipping)
-        self.change_state(importer=1, server=None)
+        self.change_state(importer=1, server=None, source=None, inventory="")
         survey = survey_as_imported(self.state, Root())
         assert all(survey.findings())
         self.change_state(fingerprint=survey.fingerprint.text)
         (self.folder / LEDGER_FILE).unlink()
 
     async def passes_check(self):
-        """Return whether a start serves that has found traces of MinIO."""
-        self.change_state(phase="checking", refusal=[])
+        """Return whether a start that has found traces of MinIO finds no change. It carries none."""
+        self.change_state(phase="checking", refusal=[], inventory="")
         has_passed = await self.run_job()
         self.change_state(phase="complete")
         return has_passed

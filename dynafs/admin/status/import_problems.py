@@ -23,6 +23,12 @@ def import_problems(status: SelfStatus) -> Iterator[Problem]:
     """Yield what a node knows about an import that is under way, or that release 1.1.0 has made."""
     if progress := status.import_progress:
         yield Problem("unavailable", _IMPORTER + progress, _WAIT_FOR_IMPORT)
+    if status.is_minio_writing:
+        yield Problem(
+            "warning",
+            "MinIO has written to its volume since the import; neither store sees what the other gets",
+            "stop MinIO, and restart dynafs, which then carries MinIO's uploads or names the choices",
+        )
     if exposed := status.exposed_buckets:
         more = f" and {len(exposed) - NAMED_MAX} more" if len(exposed) > NAMED_MAX else ""
         names = ", ".join(exposed[:NAMED_MAX]) + more

@@ -18,13 +18,14 @@ from dynafs.background.expiry.bookmark import Bookmark
 from dynafs.background.expiry.bucket_pass import BucketPass, PassServices
 from dynafs.background.expiry.own_files import OwnFiles
 from dynafs.background.expiry.pace import Pace
-from dynafs.background.expiry.pauses import Pauses
+from dynafs.background.expiry.pauses import START_HOLD_S, Pauses
 from dynafs.background.expiry.rule_changes import RuleChanges
 from dynafs.background.expiry.waits import RuleWaits
 from dynafs.cluster.jobs.cluster_throttle import ClusterThrottle
 from dynafs.cluster.jobs.job import Job, JobRegistry
 from dynafs.cluster.membership.cluster import Cluster
 from dynafs.cluster.membership.peer_clocks import PeerClocks
+from dynafs.cluster.membership.self_status import SelfStatus
 from dynafs.core.files.dated_rules import DatedRules
 from dynafs.core.files.lifecycle import SETTING, Lifecycle
 from dynafs.core.files.write_condition import WriteCondition
@@ -56,7 +57,9 @@ class LifecycleKeeper:
         upgrade: UpgradeGate,
         clocks: PeerClocks,
         pauses: Pauses,
+        status: SelfStatus,
     ) -> None:
+        self._status = status
         self._pauses = pauses
         self._services = services
         self._upgrade = upgrade
@@ -106,6 +109,9 @@ class LifecycleKeeper:
 
         Shortly after the node's start, only the changes that a user has ordered are applied.
         """
+        if self._status.is_importing:
+            job.run_soon(START_HOLD_S)
+            return
         start = Bookmark.of(job)
         # During the hold, this call also schedules a regular run for its end.
         has_just_started = self._pauses.defers(job)

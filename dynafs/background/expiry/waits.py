@@ -134,6 +134,12 @@ class RuleWaits:
         """
         await self._settings.update(bucket, lambda _: {})
 
+    async def begin_again(self) -> None:
+        """Let all rules wait as if they had just been set. Raises what `BucketSettings.update` raises."""
+        async for page in self.ruled_buckets():
+            for bucket, _ in page:
+                await self._settings.update(bucket, lambda _: {SETTING: ""})
+
     async def end_all(self, age_ms: float) -> None:
         """End the waits that are at least this old. Raises ReadQuorumLost."""
         now_ms = await self._clocks.steady_ms()

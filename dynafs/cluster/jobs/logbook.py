@@ -64,6 +64,12 @@ class Logbook:
         """Return the entry of a job, to read and to change."""
         return self._stored.entries.setdefault(name, Entry(is_age_unknown=self._has_past))
 
+    def excuse(self, until_ms: int) -> None:
+        """Give all jobs time to catch up."""
+        for entry in self._stored.entries.values():
+            entry.excused_until_ms = until_ms
+        self.write_soon()
+
     def has_stored_position(self, name: str) -> bool:
         """Return whether a job would resume a pass after a crash. Any job's write may have stored its position."""
         return name in self._unfinished

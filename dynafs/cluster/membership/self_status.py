@@ -43,6 +43,8 @@ class SelfStatus:
         self.is_importing = False
         #: how far the import has got; only the node that carries it out knows
         self.import_progress = ""
+        #: MinIO has written to the imported volume since this node began to serve
+        self.is_minio_writing = False
         #: of a store that release 1.1.0 has imported: the buckets that allow more than MinIO until they are marked
         self.exposed_buckets: list[str] = []
         #: and whether MinIO's files may have versions that this import has missed

@@ -2,16 +2,17 @@
 
 Problem: the volume may be somebody's only copy, the import may take hours, and whoever runs it may want to go back.
 
-Rule: MinIO's files are only read. The import is all or nothing: the store serves no client until its state says that it
-is complete, and every start resumes it. What cannot be carried stops it, unless the operator has agreed to go without.
+Rule: MinIO's files are only read, also while MinIO runs. The store serves no client until the volume has stood still
+during a whole *pass*. What cannot be carried stops the import, unless the operator has agreed to go without. Until the
+store has served, a pass makes it equal to the volume, but only if that is the same volume, and whole (`source`).
+Afterwards it only adds MinIO's uploads, and only until a client has changed something (`client_changes`).
 
-One node does the work (`job`), so that health checks are answered and the console shows the progress. It first walks
-the volume (`survey`), which finds what must be refused and how much space is needed (`room`). It then creates the keys
-(`server_plan`) and buckets, copies the versions (`versions`, `copying`), and sets the buckets' rules last (`buckets`).
-A resumed import keeps no journal: it asks the store what is there. Every version and file ends in one class of the
-report (`accounts`).
+One node decides on the passes (`job`), so that health checks are answered and the console shows the progress. Commands
+take `turns`. A pass (`one_pass`) reads the settings and users (`survey`), and walks the volume once. The `inventory`
+tells it what has changed, which it copies (`versions`, `copying`) as long as there is `room`. The last pass also sets
+the users and rules (`store_settings`). Every version and file ends in one class of the report (`accounts`).
 
-The state (`state`) has a fingerprint of the volume, by which a later start notices that MinIO has changed something
+The `state` has a fingerprint of the volume, by which a later start notices that MinIO has changed something
 (`changes`). The `ledger` has the versions that were carried; for a store of release 1.1.0, `first_import` retraces it.
 
 MinIO's files go in two steps that check each other. A `verification` compares what the reader sees with the store. The

@@ -8,7 +8,6 @@ from typing import Literal
 import msgspec
 
 from dynafs.from_minio.importing.report import Report
-from dynafs.from_minio.volume import Entry
 
 
 class Fate(StrEnum):
@@ -76,14 +75,6 @@ class Accounts:
     def __init__(self) -> None:
         self.versions = Counter(dict.fromkeys((Fate.CARRIED, Fate.REFUSED, Fate.LEFT_OUT), 0))
         self.files = Counter(dict.fromkeys(Fate, 0))
-
-    def add(self, entry: Entry, refused_count: int, times: int = 1) -> None:
-        """Count an object of which some versions are refused. times: -1 takes that back."""
-        self.versions[Fate.CARRIED] += times * (len(entry.versions) - refused_count)
-        self.versions[Fate.REFUSED] += times * refused_count
-        self.versions[Fate.LEFT_OUT] += times * len(entry.left_out)
-        fate = Fate.REFUSED if refused_count or entry.obstacle else Fate.CARRIED if entry.versions else Fate.LEFT_OUT
-        self.files[fate] += times * len(entry.files)
 
     def add_tally(self, tally: Tally) -> None:
         """Count the versions and files of a folder."""

@@ -1,30 +1,28 @@
-"""The work of the nodes while an import is incomplete: the first one carries it out, and the others wait."""
+"""The work of the nodes before an imported store serves: the first one makes the passes, and the others wait."""
 
 import asyncio
 import os
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
-from datetime import UTC, datetime
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from functools import partial
 from itertools import islice
 from pathlib import Path
 
-from dynafs import __version__
 from dynafs.errors import DynafsError
 from dynafs.errors.counts import counted
 from dynafs.errors.messages import message_of
-from dynafs.from_minio.importing.changes import ChangeCheck, changes_in, survey_as_imported
-from dynafs.from_minio.importing.copying import ObjectCopier
-from dynafs.from_minio.importing.inventory import Change, Inventory
-from dynafs.from_minio.importing.ledger import Ledger
-from dynafs.from_minio.importing.progress import Progress
-from dynafs.from_minio.importing.report import REPORT_FILE, ImportRefused, Report
-from dynafs.from_minio.importing.room import Room, full_disk_refusal
+from dynafs.from_minio.importing.changes import ChangeCheck
+from dynafs.from_minio.importing.client_changes import has_client_changed
+from dynafs.from_minio.importing.copying import NeedsFreshImport, patiently
+from dynafs.from_minio.importing.inventory import Inventory
+from dynafs.from_minio.importing.one_pass import Pass
+from dynafs.from_minio.importing.report import ImportRefused, Report
+from dynafs.from_minio.importing.room import full_disk_refusal
+from dynafs.from_minio.importing.running_minio import MinioWatch
 from dynafs.from_minio.importing.server_plan import Root
-from dynafs.from_minio.importing.state import IMPORTER, ImportState, read_state, traces_in, write_state
-from dynafs.from_minio.importing.store_settings import StoreSettings
-from dynafs.from_minio.importing.survey import Finding, PlannedObject, Survey, open_volume
-from dynafs.from_minio.volume import Volume
-from dynafs.from_minio.volume.first_choice import FirstVolume
+from dynafs.from_minio.importing.source import IGNORE_VARIABLE, UNREADABLE, open_source
+from dynafs.from_minio.importing.state import ImportState, KeptState, read_state, traces_in
+from dynafs.from_minio.importing.survey import Survey
 from dynafs.local.observe.events import get_logger
 from dynafs.local.observe.supervision import cancel_and_wait
 from dynafs.local.storage.os_errors import FULL_ERRNOS
@@ -32,13 +30,12 @@ from dynafs.services import Services
 
 log = get_logger()
 
-IGNORE_VARIABLE = "DYNAFS_MINIO_IGNORE_CHANGES"
 #: Objects that a thread reads in one go, each with the shards that are inline in its xl.meta.
 BATCH_OBJECTS = 32
-COPIES_AT_ONCE = 32
 POLL_S = 0.1
 LOOK_S = 1.0
 LOOKS_PER_LOG = 10
+_WAITING = "waiting for MinIO to stop using its volume"
 
 
 async def wait_for_import(stores: Sequence[Path]) -> None:
@@ -48,31 +45,32 @@ async def wait_for_import(stores: Sequence[Path]) -> None:
 
 
 class ImportJob:
-    """Imports the volume, or checks that MinIO has not changed it since."""
+    """Makes the store follow the volume, as far as that can lose nothing."""
 
-    def __init__(self, services: Services, stores: Sequence[Path], state: ImportState, root: Root) -> None:
-        """Prepare the job of the node in the first of the stores."""
+    def __init__(
+        self, services: Services, stores: Sequence[Path], state: ImportState, root: Root, *, is_only: bool = False
+    ) -> None:
+        """Prepare the job of the node in the first of the stores. is_only: it makes one pass, and will not serve."""
         self._services = services
-        self._stores = stores
-        self._state = state
+        self._kept = KeptState(stores, state)
         self._root = root
-        self._report_path = stores[0] / REPORT_FILE
+        self._is_only = is_only
         self._look: Callable[[], str] = lambda: "checking MinIO's volume"
 
     async def run(self) -> bool:
-        """Return whether the store is complete. If not, the log says why, and the state if it can be written."""
+        """Return whether it has succeeded. If not, the log says why, and the state if it can be written."""
         telling = asyncio.create_task(self._tell())
         try:
-            await (self._import() if self._state.phase == "importing" else self._check())
+            await (self._check() if self._kept.state.has_served else self._import())
         except (DynafsError, OSError) as error:
             lines = _explained(error)
             log.error("import.stopped", reason="\n".join(lines))  # noqa: TRY400
             with suppress(OSError):
-                await self._save(refusal=lines)
+                await self._kept.save(refusal=lines)
             return False
         finally:
             await cancel_and_wait(telling)
-        return True
+        return not self._kept.state.is_discarding
 
     async def _tell(self) -> None:
         while True:
@@ -82,141 +80,117 @@ class ImportJob:
                     log.info("import.progress", progress=progress)
                 await asyncio.sleep(LOOK_S)
 
-    async def _save(self, **changes: object) -> None:
-        self._state = await asyncio.to_thread(write_state, self._stores, self._state, **changes)
-
     async def _import(self) -> None:
-        state = self._state
-        traces = await asyncio.to_thread(traces_in, state.paths)
-        with self._reporting() as report:
-            survey = await self._survey(report)
-            report.check(str(self._report_path))
-            if not state.fingerprint:
-                hard_mark = self._services.settings.storage.hard_mark
-                await asyncio.to_thread(Room(self._stores, self._services.ring.n, hard_mark).check, survey)
-                await self._save_fingerprint(survey)
-            elif state.importer < IMPORTER:
-                await self._take_over(survey)
-            self._check_unchanged(survey)
-            with Inventory(self._stores[0]) as inventory:
-                settings = StoreSettings(self._services, inventory)
-                await settings.prepare(survey)
-            ledger = await self._copy(survey, report, is_resumed=bool(state.fingerprint))
-            for line in survey.accounts.lines():
-                report.say(line)
-            report.check(str(self._report_path))
-            if (later := await asyncio.to_thread(traces_in, state.paths)) != traces:
-                self._check_unchanged(await self._survey(Report()))
-            await settings.finish(survey)
-            await asyncio.to_thread(ledger.write, self._stores)
-            skipped = f"{counted(report.refused_count, 'item')} skipped"
-            report.say(f"complete: the volume has {survey.summary}; {skipped}")
-        # An earlier attempt may have lacked the password for the files that the record describes.
-        await self._save(
-            phase="complete", traces=later, skipped_count=report.refused_count, server=survey.server.record
-        )
-        log.info("import.completed", volume=survey.summary, skipped=report.refused_count, report=str(self._report_path))
+        """Catch up with every change, since no client has used the store."""
+        state = self._kept.state
+        is_ignoring = state.is_ready and not self._is_only and os.environ.get(IGNORE_VARIABLE) == UNREADABLE
+        try:
+            if is_ignoring:
+                await self._kept.save(traces=await asyncio.to_thread(traces_in, state.paths), ignored=UNREADABLE)
+            elif not await asyncio.to_thread(lambda: state.is_current and MinioWatch(state.paths).is_still()):
+                await self._make_passes()
+        except NeedsFreshImport as need:
+            await self._give_up(need)
+            return
+        if self._is_only:
+            await self._kept.save(passed_ms=self._services.clock.wall_ms())
+        else:
+            await patiently(self._services.lifecycle.waits.begin_again)
+            await self._kept.save(phase="complete")
 
-    @contextmanager
-    def _reporting(self) -> Iterator[Report]:
-        with self._report_path.open("w", encoding="utf-8") as file:
-            report = Report(lambda line: file.write(f"{line}\n"))
-            drives = " ".join(self._state.drives)
-            report.say(f"dynafs {__version__} has read {drives} at {datetime.now(UTC):%Y-%m-%d %H:%M:%S} UTC")
-            yield report
-            file.flush()
-            os.fsync(file.fileno())
+    async def _make_passes(self) -> None:
+        """Make one pass, or for a start as many as it takes for the volume to stand still."""
+        paths = self._kept.state.paths
+        remark = ""
+        while True:
+            watch = await asyncio.to_thread(MinioWatch, paths)
+            one = Pass(self._services, self._kept, self._root, watch, is_only=self._is_only)
+            self._look = partial(one.look, remark)
+            if await one.run() or self._is_only:
+                return
+            if not remark:
+                log.warning("import.waiting", reason="MinIO runs or keeps writing; S3 begins once it has stopped")
+            remark = f", and {_WAITING}"
+            self._look = lambda: _WAITING
+            await asyncio.sleep(LOOK_S)
+            while not await asyncio.to_thread(_is_worth_a_pass, watch):  # noqa: ASYNC110
+                await asyncio.sleep(LOOK_S)
 
-    async def _save_fingerprint(self, survey: Survey) -> None:
-        await self._save(importer=IMPORTER, fingerprint=survey.fingerprint.text, server=survey.server.record)
-
-    async def _take_over(self, survey: Survey) -> None:
-        """Go on with an import that release 1.1.0 has begun, if it has chosen the same versions."""
-        first = await asyncio.to_thread(survey_as_imported, self._state, self._root)
-        await self._walk(first, first.findings())
-        self._check_unchanged(first)
-        if (await self._survey(Report(), FirstVolume)).fingerprint.text != survey.fingerprint.text:
-            raise self._start_again("release 1.1.0 has begun this import, and has misread the volume")
-        await self._save_fingerprint(survey)
-
-    def _check_unchanged(self, survey: Survey) -> None:
-        if changes_in(survey, self._state):
-            raise self._start_again("MinIO has changed objects or users since this import began")
-
-    def _start_again(self, reason: str) -> ImportRefused:
-        way_on = f"Stop MinIO, remove {' '.join(map(str, self._stores))}, and start again. No client has used it."
-        return ImportRefused(reason, [way_on])
-
-    async def _open(self, report: Report, kind: type[Volume] = Volume) -> Survey:
-        return await asyncio.to_thread(lambda: Survey(open_volume(self._state.paths, kind), self._root, report))
-
-    async def _survey(self, report: Report, kind: type[Volume] = Volume) -> Survey:
-        survey = await self._open(report, kind)
+    async def _give_up(self, need: NeedsFreshImport) -> None:
+        """Have the store discarded, unless it may have what a fresh import could not read."""
+        stores = self._kept.stores
+        state = self._kept.state
+        if self._services.settings.storage.index_dir or (state.is_in_place and len(stores) < len(state.drives)):
+            way_on = f"Remove {' '.join(map(str, stores))} and the rest of the store, and start again."
+            raise ImportRefused(f"the import must begin afresh: {need.message}", [way_on, "No client has used it."])
+        report = Report()
+        survey = await asyncio.to_thread(lambda: Survey(open_source(stores, state), self._root, report))
         await self._walk(survey, survey.findings())
-        return survey
+        report.check("`dynafs minio import DRIVE --dry-run`")
+        log.warning("import.afresh", reason=f"the import begins afresh: {need.message}")
+        await self._kept.save(is_discarding=True)
 
-    async def _walk(self, survey: Survey, findings: Iterator[Finding]) -> None:
+    async def _walk(self, survey: Survey, findings: Iterable[object]) -> None:
         self._look = lambda: f"checking MinIO's volume: {counted(survey.version_count, 'version')} so far"
-        async for _ in _objects_in(findings):
+        while await asyncio.to_thread(lambda: list(islice(findings, BATCH_OBJECTS))):
             pass
 
-    async def _copy(self, totals: Survey, report: Report, *, is_resumed: bool) -> Ledger:
-        """Walk the volume again and copy it; return the versions that the store has."""
-        survey = await self._open(Report())
-        progress = Progress(totals.version_count, totals.size_bytes)
-        self._look = progress.look
-        copier = ObjectCopier(self._services, survey.volume, progress, is_skipping=report.is_skipping)
-        ledger = Ledger()
-        queue = asyncio.Queue[PlannedObject | None](BATCH_OBJECTS)
-
-        async def work() -> None:
-            while (planned := await queue.get()) is not None:
-                outcome = await copier.copy(Change(planned.name, planned, is_resumed))
-                for fact in outcome.carried:
-                    ledger.add(fact)
-                for note in outcome.notes:
-                    report.note(*note)
-                for failure in outcome.failures:
-                    report.refuse(*failure)
-                totals.accounts.add(planned.entry, planned.refused_count, times=-1)
-                totals.accounts.add(planned.entry, planned.refused_count + len(outcome.failures))
-
-        try:
-            async with asyncio.TaskGroup() as workers:
-                for _ in range(COPIES_AT_ONCE):
-                    workers.create_task(work())
-                async for planned in _objects_in(survey.findings()):
-                    await queue.put(planned)
-                for _ in range(COPIES_AT_ONCE):
-                    await queue.put(None)
-        except ExceptionGroup as group:
-            raise group.exceptions[0] from None
-        self._check_unchanged(survey)
-        return ledger
-
     async def _check(self) -> None:
-        """Refuse to hide what MinIO has stored since the import."""
-        state = self._state
+        """Carry what MinIO has stored since the import, or refuse to hide it."""
+        state = self._kept.state
         traces = await asyncio.to_thread(traces_in, state.paths)
         try:
-            check = await asyncio.to_thread(ChangeCheck, self._stores, state, self._root)
+            check = await asyncio.to_thread(ChangeCheck, self._kept.stores, state, self._root)
             await self._walk(check.survey, check.findings())
             found = check.changes
             what = "MinIO has changed objects or users in this volume since dynafs imported it"
         except ImportRefused as refusal:
-            found = "unreadable"
+            found = UNREADABLE
             what = f"MinIO may have changed this volume since dynafs imported it, and {refusal.message}"
-        if found not in ("", state.ignored, os.environ.get(IGNORE_VARIABLE)):
-            stores = " ".join(map(str, self._stores))
+        if found in ("", state.ignored, os.environ.get(IGNORE_VARIABLE)):
+            await self._kept.save(phase="complete", traces=traces, ignored=found, is_untouched=False)
+            return
+        try:
+            await self._carry_uploads()
+        except ImportRefused as refusal:
+            stores = " ".join(map(str, self._kept.stores))
             afresh = f"To go on with MinIO's data, move {stores} out of the volume; the next start imports it again."
             ways_on = [
+                f"Its uploads cannot be carried over: {refusal.message}",
+                *refusal.details,
                 "Neither store sees what the other has written. Stop MinIO, and choose:",
                 *([] if state.is_removing else [afresh]),
                 f"To go on with the data of dynafs, start once with {IGNORE_VARIABLE}={found}.",
                 "To keep both, see from-minio.md#going-back in the manual.",
             ]
-            raise ImportRefused(what, ways_on)
-        await self._save(phase="complete", traces=traces, ignored=found)
+            raise ImportRefused(what, ways_on) from None
+
+    async def _carry_uploads(self) -> None:
+        """Raise ImportRefused unless the store still is what the import has left."""
+        stores = self._kept.stores
+        state = self._kept.state
+        if state.ignored or state.inventory != self._services.cluster.me:
+            raise ImportRefused("it is unknown what the store has got from MinIO, and what from clients")
+        try:
+            await asyncio.to_thread(open_source, stores, state)
+        except ImportRefused as refusal:
+            raise ImportRefused(refusal.message) from None  # its ways on are those of a store that has not served
+        if not state.is_untouched:
+            node_count = max(len(self._services.local_nodes.directories), len(stores))
+            with await asyncio.to_thread(Inventory, stores[0]) as inventory:
+                ask = partial(has_client_changed, self._services, inventory, state.store_settings, node_count)
+                if await patiently(ask):
+                    raise ImportRefused("clients have changed the store too")
+            # An interrupted pass would look like the work of a client.
+            await self._kept.save(is_untouched=True)
+        await self._make_passes()
+        is_ready = self._kept.state.is_ready
+        ended = {"phase": "complete", "is_untouched": False} if is_ready else {}
+        await self._kept.save(passed_ms=self._services.clock.wall_ms(), **ended)
+
+
+def _is_worth_a_pass(watch: MinioWatch) -> bool:
+    return watch.has_written() or watch.is_still()
 
 
 def _explained(error: DynafsError | OSError) -> list[str]:
@@ -224,10 +198,3 @@ def _explained(error: DynafsError | OSError) -> list[str]:
     if isinstance(error, OSError) and error.errno in FULL_ERRNOS:
         error = full_disk_refusal()
     return [message_of(error), *(error.details if isinstance(error, ImportRefused) else ())]
-
-
-async def _objects_in(findings: Iterator[Finding]) -> AsyncIterator[PlannedObject]:
-    while batch := await asyncio.to_thread(lambda: list(islice(findings, BATCH_OBJECTS))):
-        for found in batch:
-            if isinstance(found, PlannedObject):
-                yield found

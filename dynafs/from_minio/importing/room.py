@@ -9,10 +9,12 @@ from typing import NamedTuple
 from dynafs.api.sizes import human_size
 from dynafs.errors.counts import counted
 from dynafs.from_minio.importing.report import ImportRefused
-from dynafs.from_minio.importing.survey import Survey
 
 #: What the index needs for a version, besides its contents.
 RECORD_SIZE_BYTES = 1024
+#: What stays free for a running MinIO: this share of its disk, up to so many bytes.
+SPARED_SHARE = 0.1
+SPARED_BYTES_MAX = 50 << 30
 ELSEWHERE = "free some space or enlarge the disk, or import to another with `dynafs minio import DRIVE --to DIRECTORY`"
 
 
@@ -26,34 +28,44 @@ class Room(NamedTuple):
 
     copies: its replicas of each object.
     hard_mark: the share of a disk at which uploads fail.
+    spared: the drives of a running MinIO.
     """
 
     stores: Sequence[Path]
     copies: int
     hard_mark: float
+    spared: Sequence[Path] = ()
 
-    def describe(self, survey: Survey) -> str:
-        """Return in words what is needed and what is free. Raises OSError."""
-        needed = f"{human_size(self._needed_bytes(survey))} for {counted(self.copies, 'replica')}"
-        return f"the import needs {needed}, and {human_size(self._usable_bytes(survey))} can be used"
+    def describe(self, size_bytes: int, version_count: int) -> str:
+        """Return in words what some versions need, and what is free. Raises OSError."""
+        needed_bytes = self._needed_bytes(size_bytes, version_count)
+        needed = f"{human_size(needed_bytes)} for {counted(self.copies, 'replica')}"
+        return f"the import needs {needed}, and {human_size(self._usable_bytes(needed_bytes))} can be used"
 
-    def check(self, survey: Survey) -> None:
-        """Raise ImportRefused if the objects that a survey has seen do not fit, uncompressed. Raises OSError."""
-        if (missing_bytes := self._needed_bytes(survey) - self._usable_bytes(survey)) > 0:
-            raise ImportRefused(
-                f"{human_size(missing_bytes)} of space is missing: {self.describe(survey)}", [ELSEWHERE]
-            )
+    def missing_bytes(self, size_bytes: int, version_count: int) -> int:
+        """Return how much space some versions lack, uncompressed. Raises OSError."""
+        needed_bytes = self._needed_bytes(size_bytes, version_count)
+        return max(needed_bytes - self._usable_bytes(needed_bytes), 0)
 
-    def _needed_bytes(self, survey: Survey) -> int:
-        return self.copies * (survey.size_bytes + survey.version_count * RECORD_SIZE_BYTES)
+    def check(self, size_bytes: int, version_count: int) -> None:
+        """Raise ImportRefused if some versions do not fit. Raises OSError."""
+        if missing_bytes := self.missing_bytes(size_bytes, version_count):
+            what = f"{human_size(missing_bytes)} of space is missing: {self.describe(size_bytes, version_count)}"
+            raise ImportRefused(what, [ELSEWHERE])
 
-    def _usable_bytes(self, survey: Survey) -> int:
+    def _needed_bytes(self, size_bytes: int, version_count: int) -> int:
+        return self.copies * (size_bytes + version_count * RECORD_SIZE_BYTES)
+
+    def _usable_bytes(self, needed_bytes: int) -> int:
         free = {}
+        shared = {drive.stat().st_dev for drive in self.spared if os.path.lexists(drive)}
         for store in self.stores:
             folder = next(one for one in (store, *store.absolute().parents) if os.path.lexists(one))
             usage = shutil.disk_usage(folder)
-            free[folder.stat().st_dev] = max(int(usage.free - usage.total * (1 - self.hard_mark)), 0)
+            device = folder.stat().st_dev
+            spared_bytes = min(usage.total * SPARED_SHARE, SPARED_BYTES_MAX) if device in shared else 0
+            free[device] = max(int(usage.free - max(usage.total * (1 - self.hard_mark), spared_bytes)), 0)
         if len(free) < self.copies or self.copies == 1:
             return sum(free.values())
         # A disk takes one replica of each object at most, however large it is.
-        return sum(min(one, self._needed_bytes(survey) // self.copies) for one in free.values())
+        return sum(min(one, needed_bytes // self.copies) for one in free.values())

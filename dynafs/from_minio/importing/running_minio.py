@@ -20,19 +20,32 @@ _PROGRAMS = ("minio", "silo")
 
 
 class MinioWatch:
-    """Watches some drives from its creation on. Its methods raise ImportRefused."""
+    """Watches some drives from its creation on. `check` and `watch` raise ImportRefused."""
 
     def __init__(self, drives: Sequence[Path]) -> None:
         self._drives = drives
-        self._traces = traces_in(drives)
-        self.has_volume = bool(self._traces)
+        self.traces = traces_in(drives)
+        self.has_volume = bool(self.traces)
+
+    def has_written(self) -> bool:
+        """Return whether something has written to the drives."""
+        return traces_in(self._drives) != self.traces
+
+    def is_still(self, time_s: float = 0) -> bool:
+        """Return whether no visible process serves the drives, and nothing has written, nor does for some time."""
+        deadline_s = time.monotonic() + time_s
+        while time.monotonic() < deadline_s and not self.has_written():
+            time.sleep(POLL_S)
+        return not (self._process() or self.has_written())
+
+    def _process(self) -> str:
+        return next((one.name for one in Path("/proc").glob("[0-9]*") if _serves(one, self._drives)), "")
 
     def check(self) -> None:
         """Refuse if a visible process serves the drives, or if something has written to them."""
-        for process in Path("/proc").glob("[0-9]*"):
-            if _serves(process, self._drives):
-                raise ImportRefused(f"MinIO is running on this volume, as process {process.name}; stop it first")
-        if traces_in(self._drives) != self._traces:
+        if process := self._process():
+            raise ImportRefused(f"MinIO is running on this volume, as process {process}; stop it first")
+        if self.has_written():
             raise ImportRefused("MinIO is using the volume; stop it, and run this again")
 
     def quiet_in_s(self) -> float:
@@ -42,9 +55,7 @@ class MinioWatch:
 
     def watch(self, time_s: float) -> None:
         """Check for some time."""
-        deadline_s = time.monotonic() + time_s
-        while time.monotonic() < deadline_s and traces_in(self._drives) == self._traces:
-            time.sleep(POLL_S)
+        self.is_still(time_s)
         self.check()
 
 

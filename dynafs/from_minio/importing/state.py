@@ -1,5 +1,6 @@
 """How far an import has got. Each data directory has a copy, and the one with the highest revision counts."""
 
+import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -18,15 +19,32 @@ from dynafs.local.storage.directory import make_durably, write_durably
 IMPORTER = 2
 
 
+class Source(msgspec.Struct, frozen=True):
+    """What tells a volume from another one, and from a part of itself. gaps: those that the operator has skipped."""
+
+    deployment: str
+    set_count: int
+    gaps: list[str]
+
+
 class ImportState(msgspec.Struct, frozen=True, kw_only=True):
     """The state of an import.
 
-    phase: "checking" while a start finds out whether MinIO has changed the volume since the import.
+    phase: "importing" until the store first serves. Afterwards "checking" while a start finds out whether MinIO has
+        changed the volume.
+    passed_ms: when `dynafs minio import` last finished its pass.
+    is_ready: whether the volume stood still during the last pass, so that the store can serve.
+    is_discarding: whether the store must be emptied, because a change of MinIO cannot be applied in place.
+    is_untouched: whether a check has found no change by a client, and the store has not served since.
     drives: MinIO's drives.
     is_in_place: whether the store is in those drives.
     folders: those that the drives had at the import. They make no buckets.
+    source: the volume that the last pass has read; None before the first, and for importer 1.
+    buckets: a digest of MinIO's settings for each imported bucket.
+    inventory: the node whose inventory describes the store.
+    store_settings: a digest of the store's settings and users as the import has left them.
     importer: 1 for the import of release 1.1.0, which could miss versions, and did not mark its buckets.
-    fingerprint: of the imported objects and buckets; empty until the first of them is written.
+    fingerprint: of the imported objects and buckets.
     server: of the imported users and settings of the server. Importer 1 has them in `fingerprint`.
     is_audited: whether a removal or its dry run has passed, so that the operator knows what importer 1 has missed.
     traces: the `traces_of_use` of the drives when they last had that fingerprint, or the ignored one.
@@ -40,9 +58,17 @@ class ImportState(msgspec.Struct, frozen=True, kw_only=True):
 
     revision: int = 0
     phase: Literal["importing", "checking", "complete"] = "complete"
+    passed_ms: int = 0
+    is_ready: bool = False
+    is_discarding: bool = False
+    is_untouched: bool = False
     drives: list[str] = []
     is_in_place: bool = False
     folders: list[str] = []
+    source: Source | None = None
+    buckets: dict[str, str] = {}
+    inventory: str = ""
+    store_settings: str = ""
     importer: int = 1
     fingerprint: str = ""
     server: ServerRecord | None = None
@@ -61,9 +87,31 @@ class ImportState(msgspec.Struct, frozen=True, kw_only=True):
         return [Path(one) for one in self.drives]
 
     @property
+    def has_served(self) -> bool:
+        """Whether clients may have used the store."""
+        return self.phase != "importing"
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the import is complete, and the drives that are in sight show no later use."""
+        return (self.is_ready or self.has_served) and set(traces_in(self.paths)).issubset(self.traces)
+
+    @property
     def needs_audit(self) -> bool:
         """Whether MinIO's files may have versions that the import has missed, and no dry run has shown otherwise."""
         return self.importer < IMPORTER and not self.is_audited and bool(traces_in(self.paths))
+
+
+class KeptState:
+    """The state in some data directories, for the one task that changes it."""
+
+    def __init__(self, stores: Sequence[Path], state: ImportState) -> None:
+        self.stores = stores
+        self.state = state
+
+    async def save(self, **changes: object) -> None:
+        """Store some changes. Raises OSError."""
+        self.state = await asyncio.to_thread(write_state, self.stores, self.state, **changes)
 
 
 def traces_in(drives: Sequence[Path]) -> list[str]:
@@ -86,7 +134,8 @@ def read_state(stores: Sequence[Path]) -> ImportState | None:
             problem = f"{path} is damaged: {error}; restore it, or if the import was complete, write {{}} into it"
     if problem and not states:
         raise StoreRefused(problem)
-    return max(states, key=lambda state: state.revision, default=None)
+    # A disk that was away when the store began to serve must never make it look unused.
+    return max(states, key=lambda state: (state.has_served, state.revision), default=None)
 
 
 def write_state(stores: Sequence[Path], state: ImportState, **changes: object) -> ImportState:

@@ -40,12 +40,14 @@ class Layout(NamedTuple):
     pools: the erasure sets of each pool.
     unusable: for each given drive that is in no set, the reason.
     healing: the drives that MinIO has yet to fill. What they lack proves nothing.
+    deployment: the id that MinIO has drawn when it formatted the drives.
     """
 
     name: str
     pools: list[list[ErasureSet]]
     unusable: dict[Path, str]
     healing: frozenset[Path] = frozenset()
+    deployment: str = ""
 
     @property
     def sets(self) -> list[ErasureSet]:
@@ -70,7 +72,7 @@ def layout_of(drives: Sequence[Path]) -> Layout:
             raise Unreadable(f"{first} and {other} belong to different MinIO servers")
     if formats[first].format == FS:
         _check_unlocked(first / FORMAT_FILE)
-        return Layout(FS, [[[first]]], unusable)
+        return Layout(FS, [[[first]]], unusable, deployment=formats[first].id)
     places = {drive: one.xl for drive, one in formats.items() if one.xl}
     by_id: dict[str, Path] = {}
     for drive, xl in places.items():
@@ -78,7 +80,7 @@ def layout_of(drives: Sequence[Path]) -> Layout:
             raise Unreadable(f"{by_id[xl.this]} and {drive} are the same drive, or copies of it")
     named = sorted({xl.sets for xl in places.values()})
     pools: list[list[ErasureSet]] = [[[by_id.get(one) for one in ids] for ids in pool] for pool in named]
-    layout = Layout(formats[first].format, pools, unusable, frozenset(filter(_is_healing, places)))
+    layout = Layout(formats[first].format, pools, unusable, frozenset(filter(_is_healing, places)), formats[first].id)
     if sum(drive is not None for one in layout.sets for drive in one) != len(places):
         raise Unreadable(f"the drives disagree about their erasure sets; one has a damaged {FORMAT_FILE}")
     return layout

@@ -8,7 +8,7 @@ from dynafs.api.sizes import human_size
 from dynafs.config.endpoint import endpoint_of
 from dynafs.errors import ConfigError, DynafsError
 from dynafs.launch.errors import LaunchFailed, message_with_advice
-from dynafs.launch.imported import GivenDirectories, resuming_import
+from dynafs.launch.imported import GivenDirectories, run_importing
 from dynafs.launch.machine.copies import survival_of
 from dynafs.launch.machine.directories import Directories, is_machine
 from dynafs.launch.machine.supervisor import Supervisor
@@ -23,11 +23,14 @@ from dynafs.local.observe.lossy_stream import ignore_stderr_failures
 
 def run_nodes(launch: Launch, given: GivenDirectories, nodes_per_disk: int, greet: Greet) -> None:
     """Run a machine or a single node until it is stopped. Raises LaunchFailed."""
-    with resuming_import(given):
+
+    def run() -> None:
         if is_machine(given.stores, nodes_per_disk):
             run_machine(launch, given, nodes_per_disk, greet)
         else:
             run_launch(launch, greet)
+
+    run_importing(given, run)
 
 
 def run_machine(launch: Launch, given: GivenDirectories, nodes_per_disk: int, greet: Greet) -> None:

@@ -616,7 +616,7 @@ class TestStoreOf110:
     async def test_pool_that_it_has_overlooked_is_named(self, store, volume, monkeypatch):
         volume.list_pools(d=True, e=False)
         with monkeypatch.context() as patch:
-            patch.setattr(Volume, "gaps", lambda _: [])
+            patch.setattr(Volume, "gaps", lambda _: iter(()))
             await store.take_over_as_1_1_0(volume.drives)
         await check_kept(store, volume, [], "the drives are those of 0")
 
@@ -640,13 +640,15 @@ class TestStoreOf110:
         await check_kept(store, volume, ["docs/deleted"], "skipped it" if why == "report" else "not known to have")
 
     @pytest.mark.parametrize("is_misread", [False, True])
-    async def test_incomplete_import_goes_on_unless_it_has_misread_the_volume(self, store, volume, is_misread):
+    async def test_incomplete_import_goes_on_even_if_it_has_misread_the_volume(self, store, volume, is_misread):
         if is_misread:
             volume.put("docs/kept", b"first", id=A)
         await store.take_over_as_1_1_0(volume.drives)
         store.change_state(phase="importing")
-        assert await store.run_job() != is_misread
-        assert "has misread" in store.state.refusal[0] if is_misread else (await store.remove())[0] == 0
+        (store.folder / "node.key").touch()
+        assert await store.run_job()
+        code, text = await store.remove()
+        assert code == 0, text
 
 
 def test_ledger_is_read_from_any_data_directory_that_has_it(tmp_path):

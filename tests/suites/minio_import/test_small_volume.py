@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import shutil
 import subprocess
 import urllib.error
 import urllib.request
@@ -114,8 +115,8 @@ def test_later_change_by_minio_is_refused_until_exactly_that_one_is_ignored(volu
         else:
             volume.write_json("config/iam/policydb/users/reader.json", {"policy": text})
 
-    with running(volume):
-        pass
+    with running(volume) as server:
+        server.s3.create_bucket(Bucket="own")
     change_with_minio("readwrite")
     message = refusal(volume)
     assert "MinIO has changed objects or users" in message
@@ -197,11 +198,13 @@ def test_no_other_command_serves_an_incomplete_import(volume, tmp_path):
     assert "is not complete" in command("serve", "--config", config, **secrets, **ports)[1]
 
 
-def test_incomplete_import_is_refused_once_minio_has_changed_the_volume(volume):
+def test_incomplete_import_catches_up_with_what_minio_has_changed(volume):
     flip(volume.drive / "docs/a.txt", 2)
     refusal(volume)
     volume.put("docs/a.txt", b"uploaded again")
-    assert f"remove {volume.drive}/.dynafs" in refusal(volume)
+    (volume.drive / "docs/by-hand").unlink()
+    with running(volume) as server:
+        assert objects(server.s3) == {"a.txt": b"uploaded again", "large": ALL["large"]}
 
 
 @pytest.mark.parametrize("nodes", ["1", "2"])
@@ -316,7 +319,10 @@ def test_import_to_another_directory_leaves_the_drive_alone(volume, tmp_path):
         assert objects(server.s3) == ALL
     start_minio_once(volume)
     volume.put("docs/later", b"only in MinIO")
-    assert "MinIO has changed" in command("minio", "import", volume.drive, "--to", tmp_path / "new")[1]
+    assert "the import is complete" in command("minio", "import", volume.drive, "--to", tmp_path / "new")[1]
+    shutil.rmtree(volume.drive)
+    with dynafs_on(tmp_path, str(tmp_path / "new")) as server:
+        assert objects(server.s3) == ALL | {"later": b"only in MinIO"}
 
 
 def test_bucket_policy_gives_a_user_no_more_than_in_minio(volume):

@@ -17,8 +17,9 @@ from dynafs.core.ring.survival import domains_of
 from dynafs.errors import DynafsError
 from dynafs.from_minio.importing.report import ImportRefused, Report
 from dynafs.from_minio.importing.room import Room
+from dynafs.from_minio.importing.running_minio import MinioWatch
 from dynafs.from_minio.importing.server_plan import is_slow_to_open
-from dynafs.from_minio.importing.state import IMPORTER, ImportState, begin_state, read_state
+from dynafs.from_minio.importing.state import IMPORTER, ImportState, begin_state, read_state, write_state
 from dynafs.from_minio.importing.survey import Survey, open_volume
 from dynafs.from_minio.volume import Unreadable, Volume
 from dynafs.from_minio.volume.model import SYSTEM
@@ -26,6 +27,7 @@ from dynafs.from_minio.volume.volume import bucket_folders
 from dynafs.launch.imported import GivenDirectories
 from dynafs.launch.machine.copies import DEFAULT_MAX
 from dynafs.launch.machine.disks import DiskCalls, devices_of
+from dynafs.launch.managed import ManagedDirectory
 from dynafs.launch.shared_disks import high_marks
 from dynafs.local.storage.first_start import check_first_start, was_used
 from dynafs.local.storage.other_stores import check_no_other_store
@@ -45,7 +47,11 @@ class OldVolume:
         self.drives = drives
         self.stores = stores
         self.is_new = state is None
-        self.folders = _folders_in(drives) if state is None else state.folders
+        self.folders = _folders_in(drives)
+        if state is not None:
+            # A pass imports the buckets that MinIO has made since.
+            made = (name for name in self.folders if any(exists(one / SYSTEM / "buckets" / name) for one in drives))
+            self.folders = [*state.folders, *made]
 
     @classmethod
     def in_place(cls, drives: Sequence[Path]) -> "OldVolume | None":
@@ -74,6 +80,12 @@ class OldVolume:
                 raise ImportRefused(f"{store} already has a store; choose an empty directory")
         return cls(drives, stores, state)
 
+    def name_drives(self) -> None:
+        """Let a store that has not served read the drives that were named now: MinIO may have grown. Raises OSError."""
+        drives = [str(drive.absolute()) for drive in self.drives]
+        if (state := read_state(self.stores)) and not (state.has_served or state.is_in_place or state.drives == drives):
+            write_state(self.stores, state, drives=drives)
+
     def room(self, found: Translation) -> Room:
         """Return the room that the store will have. Raises OSError."""
         existing = [next(one for one in (path, *path.absolute().parents) if exists(one)) for path in self.stores]
@@ -87,13 +99,21 @@ class OldVolume:
 
     def begin(self, found: Translation) -> None:
         """Create the store, unless a first look finds a reason to refuse. Raises ImportRefused, OSError."""
-        self._take_first_look(found)
+        watch = MinioWatch(self.drives)
+        try:
+            self._take_first_look(found)
+        except ImportRefused:
+            if not watch.has_written():  # otherwise it may have met an object that was being written
+                raise
         is_in_place = list(self.stores) == [drive / STORE_FOLDER for drive in self.drives]
         drives = [str(drive.absolute()) for drive in self.drives]
         state = ImportState(
             phase="importing", importer=IMPORTER, drives=drives, is_in_place=is_in_place, folders=self.folders
         )
-        begin_state(self.stores, state)
+        # Another command may have begun meanwhile, and even serve by now.
+        if read_state(self.stores) is None:
+            with ManagedDirectory(self.stores[0]).locked():
+                begin_state(self.stores, read_state(self.stores) or state)
 
     def _take_first_look(self, found: Translation) -> None:
         with suppress(Unreadable):  # the survey reports it
@@ -105,7 +125,7 @@ class OldVolume:
         is_whole = all(time.monotonic() < deadline_s for _ in survey.findings())
         report.check("`dynafs minio import DRIVE --dry-run`")
         if is_whole:
-            self.room(found).check(survey)
+            self.room(found).check(survey.size_bytes, survey.version_count)
 
 
 def located(data: Path, state: ImportState) -> tuple[list[Path], ImportState]:

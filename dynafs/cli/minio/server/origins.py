@@ -12,7 +12,7 @@ from dynafs.from_minio.importing.server_plan import Root, stored_origins
 from dynafs.from_minio.importing.state import read_state
 from dynafs.from_minio.volume import Unreadable, Volume
 from dynafs.launch.imported import GivenDirectories
-from dynafs.launch.managed import ManagedDirectory
+from dynafs.launch.managed import KEPT_FILE, ManagedDirectory
 
 _VARIABLE = "DYNAFS_S3_ALLOWED_ORIGINS"
 
@@ -35,10 +35,14 @@ def carry_origins(stores: Sequence[Path], root: Root) -> list[str] | None:
         return None
     directories = [ManagedDirectory(store) for store in imported]
     origins = None
-    if state.server is None:  # the import has just begun, or release 1.1.0 has made it
+    drives = [store.absolute().parent for store in imported] if state.is_in_place else state.paths
+    if state.server is None or not state.has_served:  # release 1.1.0 has carried none
         with suppress(Unreadable):  # the import reports it
-            drives = [store.absolute().parent for store in imported] if state.is_in_place else state.paths
-            origins = stored_origins(Volume(drives), root)
+            volume = Volume(drives)
+            if state.source is None or state.source.deployment == volume.layout.deployment:
+                origins = stored_origins(volume, root)
+                for directory in directories if origins is None and state.source else ():
+                    _forget_origins(directory)
     for directory in directories:
         if origins is None:
             with suppress(StoreRefused, OSError):  # a machine runs without a failing disk
@@ -50,3 +54,10 @@ def carry_origins(stores: Sequence[Path], root: Root) -> list[str] | None:
             if state.phase == "importing" and directory is directories[0]:  # a complete store starts on a full disk
                 raise
     return origins
+
+
+def _forget_origins(directory: ManagedDirectory) -> None:
+    """MinIO has lifted its limit since an earlier pass."""
+    kept = directory.kept()
+    if kept.get("s3", {}).pop("allowed_origins", None) is not None:
+        directory.write_json(KEPT_FILE, kept)

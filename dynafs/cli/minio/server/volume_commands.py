@@ -44,18 +44,19 @@ def import_volume(
         ),
     ] = None,
 ) -> None:
-    """Import the volume of a stopped MinIO, without serving it. No file of MinIO is changed.
+    """Import MinIO's volume without serving it, also while MinIO runs. No file of MinIO is changed.
 
-    `dynafs minio server` does this by itself. Set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD as for MinIO. Run it again
-    to resume. A dry run reads no contents, and exits with 1 if the import would be refused.
+    Each run copies what has changed, and `dynafs minio server` copies the rest. Set MINIO_ROOT_USER and
+    MINIO_ROOT_PASSWORD as for MinIO. A dry run reads no contents, and exits with 1 if the import would be refused.
     """
     with loading_modules():
         from dynafs.cli.minio.server.credentials import root_in  # noqa: PLC0415
         from dynafs.cli.minio.server.origins import carry_origins  # noqa: PLC0415
         from dynafs.cli.minio.server.translator import translate_import  # noqa: PLC0415
         from dynafs.from_minio.importing.report import REPORT_FILE, Report  # noqa: PLC0415
-        from dynafs.from_minio.importing.state import read_state  # noqa: PLC0415
+        from dynafs.from_minio.importing.state import ImportState, read_state  # noqa: PLC0415
         from dynafs.from_minio.importing.survey import Survey, open_volume  # noqa: PLC0415
+        from dynafs.from_minio.importing.turns import take_turn_to_import  # noqa: PLC0415
         from dynafs.launch.imported import ONLY_VARIABLE, GivenDirectories, present_state  # noqa: PLC0415
 
     with _exiting_on_errors():
@@ -68,23 +69,32 @@ def import_volume(
                     pass
                 for line in survey.accounts.lines():
                     report.say(line)
-                report.say(f"the volume has {survey.summary}; {volume.room(found).describe(survey)}")
+                size = survey.size_bytes, survey.version_count
+                report.say(f"the volume has {survey.summary}; {volume.room(found).describe(*size)}")
                 report.say("a dry run reads no contents, so the import may still find damaged objects")
                 report.check("the report above")
-                volume.room(found).check(survey)
+                volume.room(found).check(*size)
             return
         if volume.is_new:
             volume.begin(found)
+        if not take_turn_to_import(GivenDirectories(volume.stores).imported):
+            out.say("another command holds the store, and catches up with MinIO by itself; this one copies nothing")
+            return
+        volume.name_drives()
         carry_origins(volume.stores, root_in(found))
-        state = present_state(GivenDirectories(volume.stores)) or read_state(volume.stores)
-    if state is None or state.phase != "complete":
+        before = present_state(GivenDirectories(volume.stores)) or ImportState(phase="importing")
+    if before.phase != "complete":
         found.variables[ONLY_VARIABLE] = "true"
         if code := serve_translated(context, found.variables, volume.stores):
             raise typer.Exit(code)
     with _exiting_on_errors():
-        if (state := read_state(volume.stores)) is None or state.phase != "complete":
-            fail("the import is not complete; run this again to resume it", EXIT_USAGE)
-    out.say(f"the import is complete, with {counted(state.skipped_count, 'item')} skipped")
+        state = read_state(volume.stores) or before
+    if state.phase != "complete" and state.passed_ms in (0, before.passed_ms):
+        fail("the import is not complete; run this again to resume it", EXIT_USAGE)
+    if state.phase == "complete" or state.is_ready:
+        out.say(f"the import is complete, with {counted(state.skipped_count, 'item')} skipped")
+    else:
+        out.say("the import is prepared; MinIO still uses the volume, so the next run or start copies the rest")
     out.say(f"its report is {volume.stores[0] / REPORT_FILE}")
 
 

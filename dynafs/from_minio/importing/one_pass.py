@@ -1,0 +1,207 @@
+"""One pass: it walks the volume once, and copies what has changed as it goes."""
+
+import asyncio
+import os
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import contextmanager
+from datetime import UTC, datetime
+
+from dynafs import __version__
+from dynafs.core.files import FileName
+from dynafs.errors.counts import counted
+from dynafs.from_minio.importing.changes import changes_in
+from dynafs.from_minio.importing.client_changes import stored_names
+from dynafs.from_minio.importing.copying import ObjectCopier, patiently
+from dynafs.from_minio.importing.inventory import INVENTORY_FILE, Change, Inventory
+from dynafs.from_minio.importing.progress import Progress
+from dynafs.from_minio.importing.report import REPORT_FILE, ImportRefused, Report
+from dynafs.from_minio.importing.room import ELSEWHERE, Room
+from dynafs.from_minio.importing.running_minio import MinioWatch
+from dynafs.from_minio.importing.server_plan import Root
+from dynafs.from_minio.importing.source import open_source, settings_digests, source_of
+from dynafs.from_minio.importing.state import IMPORTER, KeptState
+from dynafs.from_minio.importing.store_settings import StoreSettings
+from dynafs.from_minio.importing.survey import Survey
+from dynafs.from_minio.volume import Volume
+from dynafs.from_minio.volume.drives import FS
+from dynafs.local.observe.events import get_logger
+from dynafs.services import Services
+
+log = get_logger()
+
+COPIES_AT_ONCE = 32
+NAMES_AT_ONCE = 1000
+
+
+class Pass:
+    """A store that has served gets only uploads and new buckets. Any other one becomes equal to the volume."""
+
+    def __init__(self, services: Services, kept: KeptState, root: Root, watch: MinioWatch, *, is_only: bool) -> None:
+        """watch: has begun before anything was read. is_only: no further pass follows in this command."""
+        self._services = services
+        self._kept = kept
+        self._root = root
+        self._watch = watch
+        self._is_only = is_only
+        self._progress = Progress()
+        self._inventory: Inventory | None = None
+        self._report_path = kept.stores[0] / REPORT_FILE
+
+    def look(self, remark: str) -> str:
+        """Return the progress in words, followed by a remark."""
+        inventory = self._inventory
+        return self._progress.look(*((inventory.seen_count, inventory.listed_count) if inventory else (0, 0))) + remark
+
+    async def run(self) -> bool:
+        """Return whether the volume stood still, so that the import is complete. Raises ImportRefused, OSError."""
+        volume = await self._open_source()
+        with self._reporting() as report:
+            survey = await asyncio.to_thread(Survey, volume, self._root, report)
+            digests = await asyncio.to_thread(settings_digests, volume)
+            new_buckets = await self._begin(survey, report, digests)
+            with await self._open_inventory() as inventory:
+                self._inventory = inventory
+                await self._fill(inventory)
+                settings = StoreSettings(self._services, inventory, new_buckets)
+                await settings.prepare(survey)
+                await self._copy(inventory, survey, is_skipping=report.is_skipping)
+                ledger = await asyncio.to_thread(inventory.totals, report)
+                for line in survey.accounts.lines():
+                    report.say(line)
+                is_still = await asyncio.to_thread(self._is_still, volume)
+                if is_still or self._is_only:  # otherwise the next pass shows what was only being written
+                    self._check_refusals(survey, report)
+                is_complete = is_still and not inventory.pending_count
+                if is_complete:
+                    await self._open_source()
+                    store_settings = await settings.finish(survey)
+                    await asyncio.to_thread(ledger.write, self._kept.stores)
+            summary = survey.summary
+            skipped = f"{counted(report.refused_count, 'item')} skipped"
+            report.say(f"{'complete' if is_complete else 'prepared'}: the volume has {summary}; {skipped}")
+        if is_complete:
+            await self._kept.save(
+                is_ready=True,
+                traces=self._watch.traces,
+                buckets=digests if new_buckets is None else self._kept.state.buckets | digests,
+                store_settings=store_settings,
+                fingerprint=survey.fingerprint.text,
+                server=survey.server.record,
+                skipped_count=report.refused_count,
+            )
+            log.info("import.completed", volume=summary, skipped=report.refused_count, report=str(self._report_path))
+        else:
+            log.info("import.prepared", volume=summary)
+        return is_complete
+
+    async def _open_source(self) -> Volume:
+        return await asyncio.to_thread(open_source, self._kept.stores, self._kept.state)
+
+    @contextmanager
+    def _reporting(self) -> Iterator[Report]:
+        with self._report_path.open("w", encoding="utf-8") as file:
+            report = Report(lambda line: file.write(f"{line}\n"))
+            drives = " ".join(self._kept.state.drives)
+            report.say(f"dynafs {__version__} has read {drives} at {datetime.now(UTC):%Y-%m-%d %H:%M:%S} UTC")
+            yield report
+            file.flush()
+            os.fsync(file.fileno())
+
+    async def _begin(self, survey: Survey, report: Report, digests: dict[str, str]) -> Collection[str] | None:
+        """Record what the store follows before it is touched. For one that has served, return the new buckets."""
+        state = self._kept.state
+        has_other_settings = any(state.buckets.get(name, digest) != digest for name, digest in digests.items())
+        if state.has_served and (has_other_settings or not state.server or survey.server.changes_since(state.server)):
+            raise ImportRefused("MinIO has changed users or the settings of a bucket, which guard access")
+        if has_other_settings or report.refused_count > state.skipped_count:
+            report.check(str(self._report_path))
+        await self._kept.save(
+            is_ready=False,
+            importer=IMPORTER,
+            source=await asyncio.to_thread(source_of, survey.volume),
+            buckets=state.buckets if state.has_served else state.buckets | digests,
+            folders=sorted({*state.folders, *digests}),
+        )
+        return digests.keys() - state.buckets.keys() if state.has_served else None
+
+    def _check_refusals(self, survey: Survey, report: Report) -> None:
+        """The operator has to agree only once to go without something, as long as the volume stays the same."""
+        state = self._kept.state
+        if report.refused_count > state.skipped_count or changes_in(survey, state):
+            report.check(str(self._report_path))
+
+    def _is_still(self, volume: Volume) -> bool:
+        """A store elsewhere may never see the drives again, so it also waits for the signs of an idle MinIO."""
+        is_last_chance = self._is_only and not self._kept.state.is_in_place and volume.layout.name != FS
+        return self._watch.is_still() and self._watch.is_still(self._watch.quiet_in_s() if is_last_chance else 0)
+
+    async def _open_inventory(self) -> Inventory:
+        """If the drives were named in another order, the first one's inventory has missed the passes in between."""
+        store = self._kept.stores[0]
+        if self._kept.state.inventory != (me := self._services.cluster.me):
+            for path in await asyncio.to_thread(lambda: sorted(store.glob(f"{INVENTORY_FILE}*"), reverse=True)):
+                await asyncio.to_thread(path.unlink)
+            await self._kept.save(inventory=me)
+        return await asyncio.to_thread(Inventory, store)
+
+    async def _fill(self, inventory: Inventory) -> None:
+        """Tell a new inventory what the store has already, as after an import that release 1.1.0 has begun."""
+
+        async def add_all() -> None:
+            names: list[FileName] = []
+            async for name in stored_names(self._services):
+                names.append(name)
+                if len(names) == NAMES_AT_ONCE:
+                    await asyncio.to_thread(inventory.add_pending, names)
+                    names = []
+            await asyncio.to_thread(inventory.add_pending, names)
+
+        if await asyncio.to_thread(lambda: inventory.is_empty):
+            await patiently(add_all)
+
+    async def _copy(self, inventory: Inventory, survey: Survey, *, is_skipping: bool) -> None:
+        only_uploads = self._kept.state.has_served
+        copier = ObjectCopier(
+            self._services, survey.volume, self._progress, is_skipping=is_skipping, only_uploads=only_uploads
+        )
+        queue = asyncio.Queue[Change | None](COPIES_AT_ONCE)
+        batches = inventory.changes(survey)
+
+        async def work() -> None:
+            while (change := await queue.get()) is not None:
+                inventory.settle(change, await copier.copy(change))
+
+        try:
+            async with asyncio.TaskGroup() as workers:
+                for _ in range(COPIES_AT_ONCE):
+                    workers.create_task(work())
+                while (batch := await asyncio.to_thread(self._next_batch, batches)) is not None:
+                    for change in batch:
+                        await queue.put(change)
+                for _ in range(COPIES_AT_ONCE):
+                    await queue.put(None)
+        except ExceptionGroup as group:
+            raise group.exceptions[0] from None
+
+    def _next_batch(self, batches: Iterator[list[Change]]) -> list[Change] | None:
+        if batch := next(batches, None):
+            if any(change.may_exist for change in batch):  # the volume may have been emptied since the pass began
+                open_source(self._kept.stores, self._kept.state)
+            self._check_room(batch)
+        return batch
+
+    def _check_room(self, batch: Sequence[Change]) -> None:
+        """It is unknown how much of a changed object is new. For the sake of MinIO, all of it counts."""
+        room = Room(self._kept.stores, self._services.ring.n, self._services.settings.storage.hard_mark)
+        size = _size_of(batch)
+        is_tight = room._replace(spared=self._kept.state.paths).missing_bytes(*size) > room.missing_bytes(*size)
+        if is_tight and not self._watch.is_still(self._watch.quiet_in_s()):
+            way_on = f"Stop MinIO to use the rest of the disk, or {ELSEWHERE}"
+            raise ImportRefused("the import has stopped to leave space for MinIO, which is running", [way_on])
+        room.check(*_size_of([change for change in batch if not change.may_exist]))
+
+
+def _size_of(changes: Sequence[Change]) -> tuple[int, int]:
+    """Return the bytes and the number of the versions that can be copied."""
+    versions = [one for change in changes if change.planned for one in change.planned.versions if not one.obstacle]
+    return sum(one.source.size_bytes for one in versions), len(versions)
