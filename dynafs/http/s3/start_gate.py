@@ -3,7 +3,7 @@
 Problem: start scripts run `mc` as soon as the health check passes. It waits for a response, but does not retry a 503.
 
 Rule: every request waits briefly. A complete request of `mc` is then held until the import ends, if a place is free.
-Its key may only arrive with the import, so it is not authenticated yet, and one address gets one place.
+Its key may only arrive with the import, so it is not authenticated yet, and one address gets few places.
 """
 
 import asyncio
@@ -36,6 +36,8 @@ class StartGate:
         self._settings = services.settings.http
         # A held connection is never closed to make room, and probes must find some.
         self._held_max = min(HELD_MAX, limits.lowest_count_max // 4)
+        # A script may run commands in parallel, and all scripts behind a published port have one address.
+        self._of_address_max = max(self._held_max // 4, 1)
         #: the address of each held request; empty for loopback, which is exempt from all limits per address
         self._held: list[str] = []
 
@@ -63,7 +65,7 @@ class StartGate:
         """Wait for the import in a free place, until the client leaves or the node stops, as after a failed import."""
         status = self._status
         address = counted_address(client_address(self._settings, request.client.address, request.headers))
-        if len(self._held) >= self._held_max or (address and address in self._held):
+        if len(self._held) >= self._held_max or (address and self._held.count(address) >= self._of_address_max):
             return
         self._held.append(address)
         try:

@@ -101,7 +101,7 @@ def test_write_of_a_client_that_has_left_is_not_applied(tmp_path, send):
         assert [one["Key"] for one in server.s3.list_objects_v2(Bucket="docs")["Contents"]] == ["kept", "waiting"]
 
 
-def test_places_are_few_and_an_address_gets_one(tmp_path, send):
+def test_places_are_few_and_an_address_gets_a_quarter(tmp_path, send):
     limits = {"DYNAFS_HTTP_CONNECTIONS_MAX": "40", "DYNAFS_HTTP_TRUSTED_PROXIES": "127.0.0.1"}
     with paused_import(tmp_path, **limits) as (server, _):
         stranger = [send(server, X_Forwarded_For="192.0.2.1") for _ in range(5)]
@@ -109,8 +109,9 @@ def test_places_are_few_and_an_address_gets_one(tmp_path, send):
         library = send(server, agent="MinIO (linux; amd64) minio-go/v7.0.90 backup/1.0")
         outlast_the_short_wait(server)
         held = unanswered(stranger)
-        assert (len(held), unanswered([script, library])) == (1, [script])
-        held[0].close()
+        assert (len(held), unanswered([script, library])) == (2, [script])
+        for one in held:
+            one.close()
         crowd = [send(server) for _ in range(38)]
         while len(crowd) > 9:
             assert select.select(crowd, [], [], 60)[0]
