@@ -10,7 +10,6 @@ import boto3
 import pytest
 import urllib3
 from botocore.config import Config
-from botocore.exceptions import ClientError
 from minio import MinioAdmin
 from minio.credentials import StaticProvider
 
@@ -99,8 +98,7 @@ def test_it_adds_such_users_whose_secrets_an_export_keeps_in_its_folder(server, 
     assert (tmp_path / "secrets/+a%2F..%2F..%2Fb").read_text() == "ääää\n"
     run("--data", server.data, "apply", "--file", tmp_path / "spec.toml")
     admin.user_remove(user)
-    with pytest.raises(ClientError, match="InvalidAccessKeyId"):
-        client(server.url, user, "ääää").list_buckets()
+    assert user not in admin.user_list()
 
 
 def test_the_usual_settings_of_compression_are_in_effect(server):
