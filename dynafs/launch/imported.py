@@ -26,6 +26,7 @@ from dynafs.launch.errors import LaunchFailed, message_with_advice
 from dynafs.launch.machine.disks import DiskCalls
 from dynafs.launch.older_import import follow_older_import, has_older_import, mark_before_serving
 from dynafs.launch.provisioning import Provisions
+from dynafs.launch.webhooks import webhooks_in
 from dynafs.local.observe.service_manager import is_supervised
 from dynafs.local.storage.directory import NODE_FOLDER_PREFIX, is_in_use
 from dynafs.local.storage.first_start import was_used
@@ -180,7 +181,7 @@ async def _lead(stores: Sequence[Path], services: Services) -> None:
     state = await asyncio.to_thread(read_state, stores)
     assert state is not None
     key = Provisions.of(os.environ, Problems()).key
-    root = Root(key.key_id, key.secret) if key else Root()
+    root = Root(*(key or ("", "")), webhooks_in(os.environ))
     is_only = ONLY_VARIABLE in os.environ
     is_done = await ImportJob(services, stores, state, root, is_only=is_only).run()
     if is_done and not is_only:

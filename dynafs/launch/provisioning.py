@@ -35,6 +35,7 @@ from dynafs.errors import (
     RingUndecided,
 )
 from dynafs.launch.managed import ACCESS_KEY_FILE, JOIN_FILE, PROVISIONED_FILE, ManagedDirectory
+from dynafs.launch.webhooks import Webhooks, webhooks_in
 from dynafs.local.observe.events import get_logger
 from dynafs.objects.gateway.authorization import ROOT_KEY
 from dynafs.services import Services
@@ -56,12 +57,13 @@ WAIT_S = 10.0
 MEMBERS_WAIT_S = 60.0
 _KEY = "key "
 _BUCKET = "bucket "
+_WEBHOOK = "webhook "
 #: In the record while the variables, and not the generated key, are the administrator.
 _DECLARED = "declared"
 
 
 class Provisions(NamedTuple):
-    """The access key and buckets that the environment asks for.
+    """The access key, buckets and webhooks that the environment asks for.
 
     generated: the generated key that is stored in the directory, whether or not it is asked for.
     foreign: the key of the variables on a machine that must not set it. It is only compared with the cluster's.
@@ -71,6 +73,7 @@ class Provisions(NamedTuple):
     buckets: list[str]
     is_always: bool = False
     generated: Credential | None = None
+    webhooks: Webhooks | None = None
     foreign: Credential | None = None
 
     @property
@@ -97,7 +100,9 @@ class Provisions(NamedTuple):
             problems.check(BUCKETS_VARIABLE, lambda text, _: check_bucket(text), bucket)
         if (mode := environment.get(MODE_VARIABLE) or ONCE) not in (ONCE, ALWAYS):
             problems.add(MODE_VARIABLE, f"use {ONCE} or {ALWAYS}")
-        return cls(Credential(key_id, secret) if key_id else None, buckets, mode == ALWAYS)
+        return cls(
+            Credential(key_id, secret) if key_id else None, buckets, mode == ALWAYS, None, webhooks_in(environment)
+        )
 
 
 def secret_warnings(environment: Mapping[str, str]) -> list[str]:
@@ -142,7 +147,7 @@ def _is_recorded(managed: ManagedDirectory, wanted: Provisions) -> bool:
 
 def is_pending(managed: ManagedDirectory, wanted: Provisions) -> bool:
     """Return whether `provision` may have something to do. Raises StoreRefused, OSError."""
-    return wanted.is_always or not _is_recorded(managed, wanted)
+    return wanted.is_always or bool(wanted.webhooks) or not _is_recorded(managed, wanted)
 
 
 async def provision(services: Services, managed: ManagedDirectory, wanted: Provisions) -> None:
@@ -186,6 +191,21 @@ async def _apply(services: Services, managed: ManagedDirectory, wanted: Provisio
         await _create(services, managed, wanted)
     if not is_founder:
         await _await_founder(services, managed, wanted)
+    await _set_webhooks(services, managed, wanted)
+
+
+async def _set_webhooks(services: Services, managed: ManagedDirectory, wanted: Provisions) -> None:
+    """Set the declared webhooks, and remove those that only an earlier start has declared. Their rules stay."""
+    earlier = [one.removeprefix(_WEBHOOK) for one in _record_in(managed) if one.startswith(_WEBHOOK)]
+    webhooks: Webhooks = dict.fromkeys(earlier if wanted.is_always else ())
+    for name, target in (webhooks | (wanted.webhooks or {})).items():
+        if target:
+            await services.targets.put(name, target.url, target.secret)
+        else:
+            with suppress(NotFound):
+                await services.targets.remove(name)
+        if bool(target) != (name in earlier):
+            await _record(managed, [_WEBHOOK + name], without=[] if target else [_WEBHOOK + name])
 
 
 async def _at_quorum(step: Callable[[], Awaitable[None]]) -> None:

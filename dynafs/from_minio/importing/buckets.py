@@ -1,6 +1,6 @@
 """Translates the stored settings of a bucket into a spec, with the parsers of the S3 API."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -14,6 +14,7 @@ from dynafs.core.files.quota import Limit, Quota
 from dynafs.core.files.tags import BUCKET_TAGS_MAX, decoded_tags
 from dynafs.core.files.versioning import VersioningMode
 from dynafs.errors import DynafsError
+from dynafs.from_minio.importing.event_rules import event_rules_in
 from dynafs.from_minio.importing.report import Report
 from dynafs.from_minio.volume.settings import BucketSettings
 from dynafs.http.s3.documents import Element, parse
@@ -57,8 +58,8 @@ class _Quota(msgspec.Struct):
     requests: int = 0
 
 
-def plan_bucket(name: str, settings: BucketSettings, report: Report) -> BucketPlan:
-    """Return what a bucket becomes, without the settings that are refused."""
+def plan_bucket(name: str, settings: BucketSettings, report: Report, targets: Collection[str] = ()) -> BucketPlan:
+    """Return what a bucket becomes, without the settings that are refused. targets: the names of the webhooks."""
     subject = f"bucket {name}"
     note = partial(report.note, subject)
     fields: Fields = {"policy_rules": "minio"}
@@ -79,8 +80,8 @@ def plan_bucket(name: str, settings: BucketSettings, report: Report) -> BucketPl
         fields |= _LOCKED
     if settings.encryption:
         report.refuse(subject, "its default encryption; dynafs has no KMS, but `dynafs encryption on`")
-    if b"<Event>" in (settings.notification or b""):
-        note("its event rules are not carried; define a webhook with `dynafs target set`, and use `dynafs notify`")
+    if settings.notification and (rules := event_rules_in(settings.notification, targets, note)):
+        fields["notifications"] = rules
     if settings.replication:
         note("its replication rules are not carried; use `dynafs mirror`")
     for unknown in settings.unknown:

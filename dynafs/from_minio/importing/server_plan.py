@@ -1,15 +1,20 @@
 """What the server's own settings and its users become."""
 
 import time
+from collections.abc import Mapping
 from contextlib import suppress
 from itertools import islice
 from typing import Any, NamedTuple
 
+from msgspec import UNSET
+from msgspec.structs import replace
+
 from dynafs.config.checks import is_origin
+from dynafs.core.access.targets import Target
 from dynafs.from_minio.importing.iam_files import Documents, Key, iam_files, is_in_table, path_of
 from dynafs.from_minio.importing.report import Report
 from dynafs.from_minio.importing.server_record import Digests, ServerRecord, digest_of, record_of
-from dynafs.from_minio.importing.server_settings import origins_in, report_settings
+from dynafs.from_minio.importing.server_settings import origins_in, report_settings, targets_of
 from dynafs.from_minio.importing.silo import SiloMarks
 from dynafs.from_minio.importing.users import NO_USERS, archive_of, spec_of
 from dynafs.from_minio.volume import Unreadable, Volume
@@ -33,28 +38,35 @@ _UNKNOWN_FILE = "dynafs does not know this file, and does not carry it; check wh
 
 
 class Root(NamedTuple):
-    """The values of MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, which are empty if they are not set."""
+    """The values of MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, which are empty if they are not set.
+
+    webhooks: those of MINIO_NOTIFY_WEBHOOK_* by name, which override the stored ones. None turns one off.
+    """
 
     user: str = ""
     password: str = ""
+    webhooks: Mapping[str, Target | None] = {}
 
 
 class ServerPlan:
     """Reads the server's settings and users, and reports what is not carried."""
 
     def __init__(self, volume: Volume, root: Root, report: Report) -> None:
-        origins = _read_settings(volume, root, report)
+        origins, config = _read_settings(volume, root, report)
         files: dict[Key, bytes] = {}
         in_force: Documents | None = None
         users = NO_USERS
         try:
             files = iam_files(volume)
-            marks = SiloMarks({key: config_document(path_of(key), data, *root) for key, data in files.items()}, report)
+            marks = SiloMarks(
+                {key: config_document(path_of(key), data, *root[:2]) for key, data in files.items()}, report
+            )
             in_force = marks.in_force
             users = archive_of(in_force, marks.deleted)
         except Unreadable as error:  # any one of the files might have a Deny
             report.refuse("all users", str(error))
-        self.users = spec_of(users, root.user, report)
+        self.targets = targets_of(config, root.webhooks, report)
+        self.users = replace(spec_of(users, root.user, report), targets=self.targets or UNSET)
         self.record = record_of(origins, files, in_force)
         _report_other_files(volume, report)
 
@@ -78,19 +90,19 @@ def is_slow_to_open(volume: Volume) -> bool:
 
 
 def _config_in(data: bytes | None, root: Root) -> dict[str, Any]:
-    return {} if data is None else config_document(_CONFIG, data, *root)
+    return {} if data is None else config_document(_CONFIG, data, *root[:2])
 
 
-def _read_settings(volume: Volume, root: Root, report: Report) -> Digests:
+def _read_settings(volume: Volume, root: Root, report: Report) -> tuple[Digests, dict[str, Any]]:
     data = None
     try:
         data = volume.system_file(f"config/{_CONFIG}")
         config = _config_in(data, root)
     except Unreadable as error:
         report.refuse("MinIO's configuration", str(error))
-        return Digests("", digest_of(data))
-    report_settings(config, root, report)
-    return Digests(digest_of(origins_in(config)), digest_of(data or b""))
+        return Digests("", digest_of(data)), {}
+    report_settings(config, root[:2], report)
+    return Digests(digest_of(origins_in(config)), digest_of(data or b"")), config
 
 
 def _report_other_files(volume: Volume, report: Report) -> None:

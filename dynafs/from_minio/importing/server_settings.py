@@ -1,13 +1,19 @@
 """Judges MinIO's config.json: each value that is not its default is carried, noted or refused."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
+from dynafs.api.notifications import TargetSpec
 from dynafs.config.checks import is_origin
+from dynafs.core.access.minio.webhooks import webhook_target
+from dynafs.core.access.targets import TARGETS_MAX, Target
+from dynafs.errors import RequestInvalid
 from dynafs.from_minio.importing.report import Report
 
 _ORIGINS = "cors_allow_origin"
+#: Today, and before October 2019.
+_WEBHOOKS = (("notify_webhook",), ("notify", "webhook"))
 _OFF = ("", "off", "false", "no", "0", "disabled", "0s")
 #: {subsystem: the keys that turn it on}. With these, another service decides who may do what. The last three are
 #: names of before October 2019.
@@ -27,7 +33,7 @@ _EXTERNAL = {
 _SERVICES = re.compile("|".join(["(notify|audit|logger|lambda|kms)(_.*)?", *_EXTERNAL]))
 #: {pattern of a subsystem: what dynafs does in its place}
 _NOTED = {
-    "notify(_.*)?": "no events are sent; define a webhook with `dynafs target set`",
+    "notify(_.*)?": "events go only to webhooks; define one with `dynafs target set`",
     "audit_.*": "each node keeps an audit log; see `dynafs audit`",
     "kms(_.*)?": "dynafs has no KMS; it encrypts with a master key: `dynafs encryption on`",
     "site|region": "requests may name any region; MINIO_SITE_REGION sets the one that buckets report",
@@ -67,10 +73,9 @@ def report_settings(config: dict[str, Any], root: tuple[str, str], report: Repor
         report.note(f"MinIO's setting api {_ORIGINS}", f"is carried: pages of {carried} may use S3; {advice}")
         for origin in (one for one in origins if not is_origin(one)):
             report.note(f"MinIO's setting api {_ORIGINS}", f"{origin!r} is not SCHEME://HOST, and is left out")
-    targets: dict[tuple[str, ...], dict[str, str]] = {}
-    for path, value in _leaves(config):
-        targets.setdefault(path[:-1] or path, {})[path[-1]] = value
-    for (subsystem, *target), values in targets.items():
+    for (subsystem, *target), values in _sections(config).items():
+        if (subsystem, *target[:-1]) in _WEBHOOKS:
+            continue
         subject = " ".join(["MinIO's setting", subsystem, *(one for one in target if one != "_")])
         if refusal := _refusal(subsystem, {key: value.lower() for key, value in values.items()}):
             report.refuse(subject + refusal[0], refusal[1])
@@ -80,6 +85,29 @@ def report_settings(config: dict[str, Any], root: tuple[str, str], report: Repor
             report.note(subject, "dynafs does not know it, and does not carry it; check whether it limits access")
         elif (keys := _changed(subsystem, target, values)) and not (all(root) and set(root) <= set(values.values())):
             report.note(subject, f"is not carried ({', '.join(keys)}); {advice}")
+
+
+def targets_of(config: dict[str, Any], declared: Mapping[str, Target | None], report: Report) -> dict[str, TargetSpec]:
+    """Return the webhooks that are on. declared: those of the variables, which override the stored ones."""
+    found = dict(declared)
+    for (*kind, name), values in _sections(config).items():
+        if tuple(kind) in _WEBHOOKS and name not in declared and values.get("endpoint"):
+            try:
+                found[name] = webhook_target(name, values)
+            except RequestInvalid as error:
+                report.note(f"webhook {name}", f"is not carried: {error.message}")
+    targets = list(filter(None, found.values()))
+    for target in targets[TARGETS_MAX:]:
+        report.note(f"webhook {target.name}", f"is not carried: a cluster has at most {TARGETS_MAX}")
+    return {one.name: TargetSpec(url=one.url, secret=one.secret) for one in targets[:TARGETS_MAX]}
+
+
+def _sections(config: dict[str, Any]) -> dict[tuple[str, ...], dict[str, str]]:
+    """Return the values by subsystem and target."""
+    found: dict[tuple[str, ...], dict[str, str]] = {}
+    for path, value in _leaves(config):
+        found.setdefault(path[:-1] or path, {})[path[-1]] = value
+    return found
 
 
 def _refusal(subsystem: str, values: dict[str, str]) -> tuple[str, str] | None:

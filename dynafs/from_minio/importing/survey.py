@@ -152,7 +152,7 @@ class Survey:
         # A bucket without settings counts only with its objects: MinIO takes any folder for one.
         if documents := settings.documents:
             self.fingerprint.add(name, [*map(comparable, documents)])
-        return plan_bucket(name, settings, self._report)
+        return plan_bucket(name, settings, self._report, self.server.targets)
 
     def _plan_object(self, entry: Entry, bucket: str, tally: Tally) -> PlannedObject | Entry:
         tally.left_out_count = len(entry.left_out)

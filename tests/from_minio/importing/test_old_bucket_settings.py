@@ -52,7 +52,7 @@ def test_files_count_until_minio_has_dated_the_bucket(survey_of, more):
     spec, report, _ = survey_of(FILES | more)
     assert (spec.object_lock, spec.default_retention.days, spec.quota.size_bytes_max) == (True, 3, 1000)
     assert ([rule.id for rule in spec.lifecycle], spec.tags) == (["old"], {"a": "b"})
-    assert [one for one in ("default encryption", "event rules", "replication rules") if one not in report] == []
+    assert [one for one in ("default encryption", "event rule", "replication rules") if one not in report] == []
 
 
 def test_files_beside_dated_settings_are_ignored_as_in_minio(survey_of):

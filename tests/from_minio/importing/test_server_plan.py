@@ -89,7 +89,7 @@ def test_defaults_are_not_reported(plan_of, files):
         (settings(identity_ldap={"enable": "off", "server_addr": "SECRET"}), "note: MinIO's setting identity_ldap:"),
         (settings(api={"requests_max": "5"}), "note: MinIO's setting api: is not carried (requests_max)"),
         (settings(api={"strangers": "off"}), "note: MinIO's setting api: is not carried (strangers)"),
-        (settings(notify_webhook={"auth_token": "SECRET"}), "note: MinIO's setting notify_webhook: is not carried"),
+        (settings(notify_kafka={"auth_token": "SECRET"}), "note: MinIO's setting notify_kafka: is not carried"),
         (settings(firewall={"enable": "off"}), "note: MinIO's setting firewall: dynafs does not know it"),
         ({"config.json": {"firewall": 7}}, "note: MinIO's setting firewall: dynafs does not know it"),
         ({"config.json": OLD_FORM | {"worm": "on"}}, "not imported: MinIO's setting worm"),
@@ -175,24 +175,24 @@ def test_service_account_needs_the_latest_revocation_of_its_parent(plan_of):
 
 def test_sealed_files_are_imported_and_outlast_a_new_password_or_form(volume_of, plan_of):
     plain = ANN | settings(api={"cors_allow_origin": "https://a.test"})
-    files = sealed(plain, ":".join(ROOT))
+    files = sealed(plain, ":".join(ROOT[:2]))
     plan = plan_of(files)
     assert (may_write(plan), stored_origins(volume_of(files), ROOT)) == ({"ann"}, ["https://a.test"])
     assert plan_of(plain, NEW_ROOT).changes_since(plan.record) == ""
-    assert plan_of(sealed(plain, ":".join(NEW_ROOT)), NEW_ROOT).changes_since(plan.record) == ""
+    assert plan_of(sealed(plain, ":".join(NEW_ROOT[:2])), NEW_ROOT).changes_since(plan.record) == ""
     for root in (NEW_ROOT, Root()):
         locked_out = plan_of(files, root)
         assert locked_out.report.count("credentials, and") == locked_out.report.count("(or MINIO_ACCESS_KEY") == 2
         assert locked_out.keys == {}
         assert locked_out.changes_since(plan.record) == plan_of(plain).changes_since(locked_out.record) == ""
     assert plan_of(files | user("bob"), NEW_ROOT).changes_since(plan.record)
-    assert plan_of(files | sealed(user("ann", "off"), ":".join(ROOT)), NEW_ROOT).changes_since(plan.record)
+    assert plan_of(files | sealed(user("ann", "off"), ":".join(ROOT[:2])), NEW_ROOT).changes_since(plan.record)
 
 
 @pytest.mark.parametrize("first", [b"{", b"\1"])
 def test_salt_may_begin_like_another_kind_of_file(plan_of, first):
     salt = first * 32
-    key = derive_key(":".join(ROOT).encode(), salt)
+    key = derive_key(":".join(ROOT[:2]).encode(), salt)
     files = {name: seal(json.dumps(one).encode(), key, salt, bytes(8)) for name, one in ANN.items()}
     assert may_write(plan_of(files)) == {"ann"}
 

@@ -11,6 +11,7 @@ from dynafs.errors import RequestInvalid
 from dynafs.from_minio.importing.server_plan import Root
 from dynafs.launch.habits import PAIRS, REPLACEMENTS
 from dynafs.launch.provisioning import ALWAYS, ID_VARIABLE, MODE_VARIABLE, SECRET_VARIABLE
+from dynafs.launch.webhooks import webhooks_in
 
 #: Where Docker mounts secrets. A _FILE variable may give just a name in it.
 SECRETS = Path("/run/secrets")
@@ -60,8 +61,8 @@ def translate_credentials(found: Translation) -> None:
 
 
 def root_in(found: Translation) -> Root:
-    """Return the root's credentials, once they are translated."""
-    return Root(found.own(ID_VARIABLE), found.own(SECRET_VARIABLE))
+    """Return the root's credentials and the webhooks, once they are translated."""
+    return Root(found.own(ID_VARIABLE), found.own(SECRET_VARIABLE), webhooks_in(found.variables))
 
 
 def _value_of(found: Translation, name: str) -> tuple[str, str]:

@@ -19,6 +19,7 @@ from dynafs.cli.minio.server.origins import translate_origins
 from dynafs.cli.minio.server.translation import Translation
 from dynafs.cli.minio.server.variables import judge_the_rest, read_variable_file
 from dynafs.cli.minio.server.volumes import follow_volume
+from dynafs.cli.minio.server.webhooks import translate_webhooks
 from dynafs.errors import StoreRefused
 from dynafs.launch.provisioning import ID_VARIABLE
 from dynafs.launch.shared_disks import high_marks
@@ -47,6 +48,7 @@ def translate(options: Options, environment: Mapping[str, str]) -> tuple[Transla
     translate_certificate(found, options.certificates)
     translate_names(found)
     translate_region(found)
+    translate_webhooks(found)
     volume = OldVolume.in_place(directories)
     translate_growth(found, options.growth, volume)
     in_the_way = translate_drives(found, directories, volume)
@@ -64,17 +66,17 @@ def translate(options: Options, environment: Mapping[str, str]) -> tuple[Transla
     if not (found.own(ID_VARIABLE) or environment.get(f"{ID_VARIABLE}_FILE") or is_joiner(found, stores[0])):
         command = login_command(directories[0])
         advice = "set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD to the pair that clients use"
-        key = "the earlier key" if found.lacks_file else "a generated key"
-        found.ignore("MinIO's default user minioadmin", f"{advice}. Until then {key} is the administrator: `{command}`")
+        found.ignore("MinIO's default user minioadmin", f"{advice}. Until then, `{command}` prints a login")
     return found, stores
 
 
 def translate_root(environment: Mapping[str, str]) -> Translation:
-    """Return a translation of the root's credentials alone. It may have problems."""
+    """Return a translation of the root's credentials and the webhooks alone. It may have problems."""
     found = Translation(environment)
     apply_image_defaults(found)
     read_variable_file(found)
     translate_credentials(found)
+    translate_webhooks(found)
     return found
 
 

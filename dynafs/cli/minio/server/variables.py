@@ -24,7 +24,7 @@ REFUSED = {
 #: Likewise, for those that can be ignored.
 IGNORED = {
     "BROWSER_REDIRECT_URL": "the console needs a host name or a port of its own, and does not run below a path",
-    "NOTIFY_.*": "no events are sent; define a webhook with `dynafs target set`",
+    "NOTIFY_.*": "events go only to webhooks; use MINIO_NOTIFY_WEBHOOK_* or `dynafs target set`",
     "AUDIT_.*": "each node keeps an audit log; see `dynafs audit`",
     "LOGGER_.*": "the log goes to standard error",
     "PROMETHEUS_.*": "scrape /metrics on the console's port (operating/monitoring.md)",

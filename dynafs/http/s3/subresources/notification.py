@@ -45,7 +45,7 @@ class NotificationOperations:
             raise S3Error("NotImplemented", f"events go only to webhooks; {_ADVICE}")
         _check_children(document, repeated=_QUEUE)
         # `mc event add --ignore-existing`, which setup scripts repeat, appends the rule again.
-        rules = tuple(dict.fromkeys(map(_rule_in, document.children)))
+        rules = tuple(dict.fromkeys(map(rule_in, document.children)))
         await self._services.notifications.replace(call.bucket, rules)
         return web.Response()
 
@@ -80,7 +80,8 @@ def _shown(rule: NotificationRule) -> Mapping[str, Content]:
     }
 
 
-def _rule_in(element: Element) -> NotificationRule:
+def rule_in(element: Element) -> NotificationRule:
+    """Return the rule in a QueueConfiguration. Raises S3Error."""
     _check_children(element, "Id", "Queue", "Filter", repeated="Event")
     arn = element.get("Queue")
     events = tuple(one.text.strip() for one in element.all("Event"))
