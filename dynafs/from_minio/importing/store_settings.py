@@ -9,6 +9,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from dynafs.api.spec import TEAMS_FORMAT, KeySpec, Spec
+from dynafs.cluster.jobs.tasks import gather_bounded
 from dynafs.core.access import ANONYMOUS_ID
 from dynafs.core.access.key import FIRST_KEY_NAME, ROOT_KEY
 from dynafs.core.access.policy.bucket_rules import POLICY_RULES
@@ -28,6 +29,8 @@ from dynafs.from_minio.users.teams import BUILT_IN_POLICIES
 from dynafs.objects.gateway.history import START
 from dynafs.services import Services
 
+REMOVALS_AT_ONCE = 32
+
 
 class StoreSettings:
     """The steps before and after the objects of a pass. They raise ImportRefused, and can be repeated."""
@@ -39,23 +42,35 @@ class StoreSettings:
         self._only = only
 
     async def prepare(self, survey: Survey) -> None:
-        """Create the buckets, with their versioning and Object Lock. Their other settings do not affect a copy."""
+        """Set the users, and create the buckets with their versioning and Object Lock. No other rule affects a copy."""
         for name, plan in self._plans(survey).items():
             await patiently(partial(self._prepare, name, plan))
+        if self._only is None:
+            present = await self._export()
+            spec = _with_users(present, survey.server.users)
+            await patiently(partial(self._revoke_others, spec, present))
+            await self._apply(spec)
 
     async def finish(self, survey: Survey) -> str:
-        """Set everything, and remove what MinIO no longer has. Return the `settings_digest` of the result."""
-        export = partial(self._services.provisioner.export, with_secrets=True)
-        present = await patiently(export)
+        """Set all else, and remove what MinIO no longer has. Return the `settings_digest` of the result."""
+        present = await self._export()
         plans = self._plans(survey)
-        spec = Spec({name: replace(one.spec, minio_policy=one.spec.minio_policy or "") for name, one in plans.items()})
+        buckets = {name: replace(one.spec, minio_policy=one.spec.minio_policy or "") for name, one in plans.items()}
+        targets = survey.server.users.targets or {}
         if self._only is None:
-            spec = _whole_spec(survey.server.users, spec, present)
-            await patiently(partial(self._remove_obstacles, spec, present))
-        has_changed = await self._apply(spec)
+            # Those without a mark come from the store's own variables.
+            buckets = {name: one for name, one in present.buckets.items() if not one.policy_rules} | buckets
+            for name in present.buckets.keys() - buckets.keys():
+                await patiently(partial(self._delete, name))
+            await self._apply(replace(_with_users(present, survey.server.users), buckets=buckets, targets=targets))
+        else:
+            new = {name: one for name, one in targets.items() if name not in (present.targets or ())}
+            await self._apply(Spec(buckets, targets=new))
         await patiently(partial(self._set_dates, survey))
-        is_same = not has_changed and present.buckets.keys() <= spec.buckets.keys()
-        return settings_digest(present if is_same else await patiently(export))
+        return settings_digest(await self._export())
+
+    async def _export(self) -> Spec:
+        return await patiently(partial(self._services.provisioner.export, with_secrets=True))
 
     def _plans(self, survey: Survey) -> dict[str, BucketPlan]:
         return {name: plan for name, plan in survey.buckets.items() if self._only is None or name in self._only}
@@ -69,7 +84,7 @@ class StoreSettings:
         # Neither can be turned off, so MinIO has deleted the bucket and made it again.
         if had and self._only is None and (had.is_versioned > plan.is_versioned or had.object_lock > is_locked):
             await self._empty(name)
-            await services.bucket_deleter.delete(name)
+            await self._delete(name)
             had = None
         if had is None:
             await services.upgrade.require(MINIO_RULES)
@@ -87,17 +102,18 @@ class StoreSettings:
             await asyncio.to_thread(self._inventory.add_pending, names)
             await asyncio.to_thread(self._inventory.commit)
             with in_place():
-                for name, one in zip(names, found, strict=True):
-                    await services.imports.remove(name, one.version)
+                removals = map(services.imports.remove, names, (one.version for one in found))
+                await gather_bounded(removals, REMOVALS_AT_ONCE)
 
-    async def _remove_obstacles(self, spec: Spec, present: Spec) -> None:
-        """Remove the buckets that are gone, and the keys whose ids now mean another kind of key."""
-        for name in present.buckets.keys() - spec.buckets.keys():
-            try:
-                with suppress(NotFound):
-                    await self._services.bucket_deleter.delete(name)
-            except BucketNotEmpty as error:
-                raise NeedsFreshImport(f"MinIO no longer has the bucket {name}, but {error.message}") from None
+    async def _delete(self, bucket: str) -> None:
+        try:
+            with suppress(NotFound):
+                await self._services.bucket_deleter.delete(bucket)
+        except BucketNotEmpty as error:
+            raise NeedsFreshImport(f"MinIO has deleted a bucket, but in the store, {error.message}") from None
+
+    async def _revoke_others(self, spec: Spec, present: Spec) -> None:
+        """No spec can change the parent of a key, or make a user of a service account."""
         for key_id, key in spec.access_keys.items():
             known = present.access_keys.get(key_id, key)
             if known is not key and not is_same_key(known, key.parent or ""):
@@ -115,24 +131,19 @@ class StoreSettings:
                 since_ms = known_ms.get(name) or max(enabled_ms, survey.last_nulls_ms.get(name, 0) + 1)
                 await services.versioning.change(name, partial(_enabled_since, min(since_ms, services.clock.wall_ms())))
 
-    async def _apply(self, spec: Spec) -> bool:
-        """Return whether anything had to change."""
+    async def _apply(self, spec: Spec) -> None:
         provisioner = self._services.provisioner
-        has_changed = False
 
         async def apply_some() -> bool:
-            nonlocal has_changed
             plan = await provisioner.plan(spec, ROOT_KEY, prune=self._only is None)
-            has_changed |= bool(plan.steps)
             return (await provisioner.apply(plan, [])).is_complete
 
         while not await patiently(apply_some):
             pass
-        return has_changed
 
 
-def _whole_spec(users: Spec, buckets: Spec, present: Spec) -> Spec:
-    """Return all that the store is to have. That includes what its own variables have created: the root and buckets."""
+def _with_users(present: Spec, users: Spec) -> Spec:
+    """Return an export with MinIO's keys, groups and named policies in place of its own. The root key stays."""
     roots = {key_id: key for key_id, key in present.access_keys.items() if key.name == FIRST_KEY_NAME}
     # An earlier pass may have had other root variables.
     root_id = next((one for one in roots if one not in users.access_keys), "")
@@ -141,15 +152,8 @@ def _whole_spec(users: Spec, buckets: Spec, present: Spec) -> Spec:
         if root_id and key.parent and key.parent not in keys:
             keys[key_id] = replace(key, parent=root_id)
     built_in = {name: BUILT_IN_POLICIES[name] for name in present.policies or () if name in BUILT_IN_POLICIES}
-    return replace(
-        users,
-        buckets={name: one for name, one in present.buckets.items() if not one.policy_rules} | buckets.buckets,
-        access_keys=keys,
-        policies=built_in | (users.policies or {}),
-        providers=present.providers,
-        roles=present.roles,
-        format=TEAMS_FORMAT,
-    )
+    policies = built_in | (users.policies or {})
+    return replace(present, access_keys=keys, policies=policies, groups=users.groups, format=TEAMS_FORMAT)
 
 
 def _enabled_since(since_ms: int, versioning: Versioning) -> Versioning:
