@@ -51,9 +51,11 @@ class Follower:
             report.check("")
             self.digest = await settings.finish(survey)
 
-    async def has_client_changed(self, node_count=1):
+    async def has_client_changed(self, node_count=None):
         with Inventory(self.folder) as inventory:
-            return await has_client_changed(self.services, inventory, self.digest, node_count)
+            return await has_client_changed(
+                self.services, inventory, self.digest, node_count or len(self.cluster.nodes)
+            )
 
     async def read(self, path, version_id=None):
         """Return the contents by S3's id, "marker", or None."""
@@ -96,8 +98,9 @@ def _described(listed):
     return listed.path, one.s3_id or "null", listed.is_latest, listed.is_marker, *facts
 
 
-async def follower_in(make_cluster, folder):
-    cluster = make_cluster(count=1, n=1, r=1, w=1)
+async def follower_in(make_cluster, folder, node_count=1):
+    majority = node_count // 2 + 1
+    cluster = make_cluster(count=node_count, n=node_count, r=majority, w=majority)
     await cluster.start()
     return Follower(cluster, folder)
 

@@ -191,7 +191,7 @@ class Publisher:
         upload_id: the write id of the version, empty for the object's tombstone.
         Raises ReadQuorumLost.
         """
-        if self.events.is_wanted(target.name.bucket):
+        if target.event and self.events.is_wanted(target.name.bucket):
             announcement = await self.events.prepare(target.name, Cause(target.event, target.actor()), target.policy)
             await announcement.repeat(upload_id)
 

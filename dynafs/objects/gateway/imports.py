@@ -4,6 +4,7 @@ No API offers this: a client could otherwise backdate a version, or store one wi
 """
 
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from functools import partial
 
 from msgspec.structs import replace
@@ -17,6 +18,7 @@ from dynafs.core.files.history.ids import NULL_ID
 from dynafs.core.files.history.origins import Origin
 from dynafs.core.files.version import MODIFIED_FIELD, ORIGIN_FIELD
 from dynafs.core.wire.features import IMPORTED_VERSIONS
+from dynafs.errors import NotFound
 from dynafs.objects.catalog.aliases import Aliases
 from dynafs.objects.catalog.buckets import Buckets
 from dynafs.objects.catalog.upgrade_gate import UpgradeGate
@@ -71,14 +73,15 @@ class ImportGateway:
 
     async def remove(self, name: FileName, version: Version) -> None:
         """Remove a version, as a client may that lifts its legal hold and bypasses governance. Raises VersionLocked."""
-        if not (await self._buckets.versioning(name.bucket)).is_versioned:
-            await self._files.delete(Write(name, event=""))
-            return
-        version_id = version.version_id or NULL_ID
-        if version.lock.legal_hold:
-            await self._files.change(name, SetLegalHold(version_id, is_on=False))
-        purge = Purge(version_id, bypasses_governance=True)
-        await self._committer.change(name.key, purge, await self._buckets.quorum_of(name))
+        version_id = version.internal_id if version.history else NULL_ID
+        with suppress(NotFound):  # an interrupted attempt may still have taken effect
+            if version.lock.legal_hold:
+                await self._files.change(name, SetLegalHold(version_id, is_on=False))
+            if (await self._buckets.versioning(name.bucket)).is_versioned:
+                purge = Purge(version_id, bypasses_governance=True)
+                await self._committer.change(name.key, purge, await self._buckets.quorum_of(name))
+            else:
+                await self._files.delete(Write(name, event=""))
 
     async def begin_history(self, name: FileName, number: int) -> None:
         """Let a file forget that it had versions before the one with this number. Raises PreconditionFailed."""

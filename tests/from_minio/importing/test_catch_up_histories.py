@@ -160,7 +160,7 @@ def killing_after(write_count):
 async def test_catch_ups_equal_a_fresh_import(make_cluster, tmp_path, seed):
     random = Random(seed)
     history = History(tmp_path / "minio", random)
-    follower = await follower_in(make_cluster, tmp_path / "follower")
+    follower = await follower_in(make_cluster, tmp_path / "follower", node_count=1 if seed % 8 else 3)
     for _ in range(8):
         for _ in range(random.randint(1, 12)):
             history.step()

@@ -103,9 +103,7 @@ async def test_other_locks_give_way(store, volume, make_cluster, tmp_path, weake
     await store.catch_up(volume)
     fresh = await follower_in(make_cluster, tmp_path / "fresh")
     await fresh.catch_up(volume)
-    assert [one[1:] for one in (await store.shown()).get("vault", ())] == [
-        one[1:] for one in (await fresh.shown()).get("vault", ())
-    ]
+    assert (await store.shown()).get("vault") == (await fresh.shown()).get("vault")
 
 
 async def test_versions_under_compliance_are_amended_in_place(store, volume):
@@ -263,7 +261,7 @@ async def test_change_of_a_client_is_noticed(store, client, volume, change):
     assert await store.has_client_changed()
 
 
-async def test_repeated_setting_is_no_change_but_another_machine_may_be_one(store, client, volume):
+async def test_repeated_setting_is_no_change(store, client, volume):
     await store.catch_up(volume)
     await client.make_bucket("plain")
     await client.set_bucket_policy("plain", policy_of(STATEMENT))
@@ -271,4 +269,10 @@ async def test_repeated_setting_is_no_change_but_another_machine_may_be_one(stor
     await client.set_key_secret("ann", "secret-of-ann")
     await client.apply_spec(Spec(access_keys={"admin": KeySpec(name=FIRST_KEY_NAME, secret="another-root-secret")}))
     assert not await store.has_client_changed()
-    assert await store.has_client_changed(node_count=0)
+
+
+async def test_store_on_further_machines_counts_as_changed(make_cluster, tmp_path, volume):
+    store = await follower_in(make_cluster, tmp_path / "store", node_count=3)
+    await store.catch_up(volume)
+    assert not await store.has_client_changed(node_count=3)
+    assert await store.has_client_changed(node_count=1)
