@@ -1,6 +1,7 @@
 """Puts the users of MinIO's volume into the form of an export, which `KeyImport` translates."""
 
 import json
+import re
 from collections.abc import Collection
 from datetime import datetime
 from typing import Annotated, Any, TypeVar
@@ -36,6 +37,7 @@ NO_USERS = Archive({}, {}, {}, {}, {}, {}, {})
 
 class _Credentials(msgspec.Struct, rename="camel"):
     secret_key: str
+    access_key: str = ""
     status: str = "on"
     parent_user: str = ""
     name: str = ""
@@ -59,12 +61,16 @@ def archive_of(documents: Documents, deleted: Collection[Key]) -> Archive:
     built_in = {name_of(one.id): json.loads(one.policy) for one in BUILT_IN.values()}
     policies = {name: document for name, document in built_in.items() if (POLICIES, name) not in deleted}
     policies |= {name: _policy(name, stored) for (table, name), stored in documents.items() if table == POLICIES}
+    ids = {_in_path(key_id := _id_of(name, one)): key_id for name, one in users.items()}
     return Archive(
-        {name: User(one.credentials.status, one.credentials.secret_key) for name, one in users.items()},
-        {name: _account(name, one.credentials, claims_of(documents[ACCOUNTS, name])) for name, one in accounts.items()},
+        {_id_of(name, one): User(one.credentials.status, one.credentials.secret_key) for name, one in users.items()},
+        {
+            _id_of(name, one): _account(name, one.credentials, claims_of(documents[ACCOUNTS, name]))
+            for name, one in accounts.items()
+        },
         _table(documents, GROUPS, Group),
         policies,
-        _table(documents, OF_USERS, Attachment),
+        {ids.get(name, name): one for name, one in _table(documents, OF_USERS, Attachment).items()},
         _table(documents, OF_GROUPS, Attachment),
         _table(documents, OF_EXTERNAL, Attachment),
     )
@@ -94,6 +100,16 @@ def spec_of(archive: Archive, root_user: str, report: Report) -> Spec:
         advice = "set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD to the pair that clients use"
         report.note(f"key {DEFAULT_ROOT}", f"dynafs has no default login; {advice}")
     return wanted.spec
+
+
+def _id_of(name: str, identity: _Identity) -> str:
+    """Return the id that clients use, of which the name of its folder may lack some slashes."""
+    key_id = identity.credentials.access_key
+    return key_id if _in_path(key_id).removesuffix("/") == name else name
+
+
+def _in_path(key_id: str) -> str:
+    return re.sub("/+", "/", key_id).removeprefix("/")
 
 
 def _table(documents: Documents, table: str, kind: type[T]) -> dict[str, T]:

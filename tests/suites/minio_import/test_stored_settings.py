@@ -139,3 +139,16 @@ def test_start_of_minio_that_deletes_an_expired_account_is_no_change(tmp_path):
         admin_of(minio).delete_service_account("lasting")
     with pytest.raises(ServerEnded, match="MinIO has changed"), dynafs_on(tmp_path, str(drive)):
         pass
+
+
+def test_users_keep_the_slashes_that_their_folders_lack(tmp_path):
+    users, secret = ["dom/ann", "/lead+x", "a//b", "trail/"], "gehëim-密码"
+    with minio_on(minio_program(), tmp_path, str(tmp_path / "drive")) as minio:
+        minio.s3.create_bucket(Bucket="photos")
+        for name in users:
+            admin_of(minio).user_add(name, secret)
+            admin_of(minio).attach_policy(["readwrite"], user=name)
+        admin_of(minio).add_service_account(access_key="/job//1", secret_key=secret)
+    with dynafs_on(tmp_path, str(tmp_path / "drive")) as server:
+        for name in (*users, "/job//1"):
+            client(server.url, name, secret).put_object(Bucket="photos", Key="a")

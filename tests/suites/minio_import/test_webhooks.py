@@ -1,6 +1,7 @@
 """The webhooks and event rules of the real MinIO, after its import."""
 
 import asyncio
+import subprocess
 from contextlib import suppress
 
 from botocore.exceptions import ClientError
@@ -12,7 +13,7 @@ from dynafs.from_minio.importing.report import REPORT_FILE
 from tests.support.event_receiver import EventReceiver
 from tests.support.minio_volumes import minio_program
 from tests.support.waiting import until
-from tools.stress.migration.servers import dynafs_on, minio_on
+from tools.stress.migration.servers import DYNAFS, ROOT, dynafs_on, minio_on
 from tools.stress.migration.source import ROOT_PASSWORD, ROOT_USER
 
 
@@ -44,9 +45,12 @@ def fill(work, url):
         admin.config_set("notify_webhook:stored", {"endpoint": url, "auth_token": "hush-stored"})
         minio.s3.create_bucket(Bucket="photos")
         minio.s3.put_object(Bucket="photos", Key="declared/old")
+        minio.s3.put_object(Bucket="photos", Key="stored/old")
     with minio_on(minio_program(), work, drive, **declared(url, "hush")) as minio:
         rules = [rule("Declared", "declared/"), rule("stored", "stored/", "s3:Replication:*")]
         asyncio.run(until(lambda: accepts(minio, rules)))
+        # Without the variables, so that the start has to add their webhook and its rule.
+        subprocess.run([*DYNAFS, "minio", "import", drive], env=ROOT, check=True)
 
 
 def upload(work, variables, wait_for_events):
