@@ -9,7 +9,6 @@ share a port, and any of them may be the first to listen.
 
 import asyncio
 import secrets
-import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
@@ -175,11 +174,11 @@ async def provision(services: Services, managed: ManagedDirectory, wanted: Provi
         asyncio.get_running_loop().call_later(WAIT_S, serve_s3)
     failure: Exception | None = None
     try:
-        await _at_quorum(partial(_apply, services, managed, wanted, is_founder=is_founder))
+        await _at_quorum(services, partial(_apply, services, managed, wanted, is_founder=is_founder))
     except (DynafsError, OSError) as error:
         failure = error
     serve_s3()
-    await _at_quorum(partial(_review, services, managed, wanted))
+    await _at_quorum(services, partial(_review, services, managed, wanted))
     if failure is not None:
         raise failure
 
@@ -208,10 +207,10 @@ async def _set_webhooks(services: Services, managed: ManagedDirectory, wanted: P
             await _record(managed, [_WEBHOOK + name], without=[] if target else [_WEBHOOK + name])
 
 
-async def _at_quorum(step: Callable[[], Awaitable[None]]) -> None:
-    deadline_s = time.monotonic() + MEMBERS_WAIT_S
+async def _at_quorum(services: Services, step: Callable[[], Awaitable[None]]) -> None:
+    deadline_s = services.clock.monotonic_s() + MEMBERS_WAIT_S
     while True:
-        passing = (NotSafe, RingUndecided) if time.monotonic() < deadline_s else ()
+        passing = (NotSafe, RingUndecided) if services.clock.monotonic_s() < deadline_s else ()
         with suppress(QuorumError, OutcomeUnknown, Overloaded, BucketClosing, *passing):
             await step()
             return

@@ -243,7 +243,7 @@ async def test_user_who_would_inherit_a_bucket_is_named(operator):
 
 async def test_what_cannot_become_a_key_is_named(operator, tmp_path):
     await operator.apply_spec(Spec(access_keys={"bob": KeySpec(secret="another-bob", grants={"home": ("read",)})}))
-    secrets = {"anonymous": "hidden-text", "token": "hidden-text", "a\x1b[2J": "hidden-text", "umlaut": "hidden-täxt"}
+    secrets = {"anonymous": "hidden-text", "token": "hidden-text", "a\x1b[2J": "hidden-text", "tab": "hidden\ttext"}
     users = {name: {"secretKey": secret, "status": "enabled"} for name, secret in secrets.items()}
     code, out, err = await run(operator, changed(tmp_path, users=users, stsuser_mappings={"uid=x": {"policy": "a"}}))
     assert (code, out.splitlines()[-1]) == (1, "12 created, 0 updated, 0 unchanged, 7 skipped")
