@@ -10,6 +10,8 @@ from functools import partial
 from pathlib import Path
 from threading import Event
 
+from msgspec.structs import replace
+
 from dynafs.cluster.jobs.overdue import EXCUSED_S
 from dynafs.config.imported_store import STORE_FOLDER, is_imported, store_in
 from dynafs.config.problems import Problems
@@ -146,20 +148,31 @@ def _run_nodes(stores: Sequence[Path], run: Callable[[], None]) -> ImportState:
     return state
 
 
+def _state_for(data: Path) -> tuple[list[Path], ImportState | None]:
+    stores = [Path(one) for one in json.loads(os.environ.get(STORES_VARIABLE, "[]"))]
+    return stores, read_state(stores or ([] if is_supervised() else [data]))
+
+
+def is_unused(data: Path) -> bool:
+    """Return whether a node belongs to an import that has never served. Raises StoreRefused."""
+    _, state = _state_for(data)
+    return state is not None and not state.has_served
+
+
 def importer_of(data: Path) -> Callable[[Services], Awaitable[None]] | None:
     """Return what a node must do for an import before it serves, None if nothing. Raises StoreRefused."""
-    stores = [Path(one) for one in json.loads(os.environ.get(STORES_VARIABLE, "[]"))]
-    if (state := read_state(stores or ([] if is_supervised() else [data]))) is None or state.phase == "complete":
+    stores, state = _state_for(data)
+    if state is None or state.phase == "complete":
         return partial(_open, data) if has_older_import(data) else None
     if not stores and (state.has_served or not state.is_current):
         raise StoreRefused(f"the import into {data} is not complete; `dynafs serve --data {data}` resumes it")
-    return partial(_take_part, data.absolute(), stores or [data.absolute()], state)
+    return partial(_take_part, data.absolute(), stores or [data.absolute()])
 
 
-async def _take_part(data: Path, stores: Sequence[Path], state: ImportState, services: Services) -> None:
-    if not state.has_served:
-        # A prepared store may have waited for weeks. Like a new one, it trusts the clock, and has missed no work.
-        services.jumps.accept()
+async def _take_part(data: Path, stores: Sequence[Path], services: Services) -> None:
+    if services.status.is_unused:
+        # A prepared store may have waited for weeks. It has missed no work, and the next start must see no jump.
+        services.last_run.note(services.clock.wall_ms())
         services.jobs.logbook.excuse(services.clock.wall_ms() + round(1000 * EXCUSED_S))
     if data == stores[0]:
         await _lead(stores, services)
@@ -204,11 +217,14 @@ async def _watch_minio(data: Path, services: Services) -> None:
     status = services.status
     while status.is_importing:  # noqa: ASYNC110
         await asyncio.sleep(POLL_S)
+    store = data.parent if data.name.startswith(NODE_FOLDER_PREFIX) else data
     state = None
     with suppress(StoreRefused):  # the machine has started by the copy on another disk
-        state = await asyncio.to_thread(read_state, [data.parent if data.name.startswith(NODE_FOLDER_PREFIX) else data])
+        state = await asyncio.to_thread(read_state, [store])
     if state is None:
         return
+    if state.is_in_place:  # MinIO writes to all drives, and another one may hang
+        state = replace(state, drives=[str(store.parent)])
     before = await asyncio.to_thread(_last_writes, state.paths)
     has_written = not await asyncio.to_thread(lambda: state.is_current or state.is_removing)
     while later := await asyncio.to_thread(_last_writes, state.paths):

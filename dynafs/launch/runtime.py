@@ -56,6 +56,7 @@ async def serve(
     watch: Callable[[Services], Awaitable[None]] | None = None,
     origins: dict[str, Origin] | None = None,
     is_provisioning: bool = False,
+    is_unused: bool = False,
     importer: Callable[[Services], Awaitable[None]] | None = None,
     after_import: Callable[[Services], Awaitable[None]] | None = None,
 ) -> bool:
@@ -65,6 +66,7 @@ async def serve(
     alongside, watch, after_import: run from when the node listens until it stops.
     first_copies, origins: the replicas that the node's machine starts with, and where each setting came from.
     is_provisioning: if true, S3 serves nothing until `on_started` resets this flag in the node's status.
+    is_unused: whether the store is an import that has never served.
     importer: runs once the node listens. Clients are refused until it resets `is_importing` in the node's status.
     """
     restarted = asyncio.Event()
@@ -73,6 +75,7 @@ async def serve(
     _prepare_loop(node)
     node.status.is_starting = on_started is not None
     node.status.is_provisioning = is_provisioning
+    node.status.is_unused = is_unused
     node.status.is_importing = importer is not None
     node.status.first_copies = first_copies or FirstCopies()
     node.status.setting_origins = origins or {}

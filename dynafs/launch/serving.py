@@ -18,7 +18,7 @@ from dynafs.config.endpoint import endpoint_of
 from dynafs.errors import ConfigError, DynafsError
 from dynafs.launch.errors import LaunchFailed, message_with_advice
 from dynafs.launch.habits import UNUSED_VOLUME_VARIABLE
-from dynafs.launch.imported import after_import, importer_of
+from dynafs.launch.imported import after_import, importer_of, is_unused
 from dynafs.launch.installed import InstalledVersion
 from dynafs.launch.interpreter import own_command, own_environment
 from dynafs.launch.kept_login import login_warnings, remember_login
@@ -126,6 +126,7 @@ async def _serve(settings: Settings, launch: Launch, greet: Greet) -> bool:
         watch=watch,
         origins=origins,
         is_provisioning=managed is not None and _is_provisioning(managed),
+        is_unused=is_unused(data),
         importer=importer_of(data),
         after_import=partial(after_import, data),
     )

@@ -162,7 +162,7 @@ class BasicServices:
         clock = self.clock
         skew_ms = self.settings.cluster.max_clock_skew_ms
         ran_ms = last_shown_ms(store) or self._latest_date_ms()
-        self.jumps = ClockJumps(clock, store, ran_ms)
+        self.jumps = ClockJumps(clock, store, 0 if self.status.is_unused else ran_ms)
         self.last_run = LastRun(clock, store, self.jumps, ran_ms, skew_ms)
         self.clocks = PeerClocks(self.cluster, clock, self.jumps, self.last_run, skew_ms)
         self.stamps = StampSource(self.cluster, self.disk, clock, store, self.clocks, self.jumps, skew_ms)

@@ -60,7 +60,7 @@ class ImportedStore:
             patch.setattr(source, "Volume", FirstVolume)
             patch.setattr(inventory, "XlTree", ())  # so that the pass takes the plain walk of that release
             assert await self.take_over(drives, is_skipping=is_skipping)
-        self.change_state(importer=1, server=None, source=None, inventory="")
+        self.change_state(importer=1, server=None, source=None, inventory="", is_ready=False)
         survey = survey_as_imported(self.state, Root())
         assert all(survey.findings())
         self.change_state(fingerprint=survey.fingerprint.text)

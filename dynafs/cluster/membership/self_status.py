@@ -41,6 +41,8 @@ class SelfStatus:
         self.is_provisioning = False
         #: the store is incomplete, so S3 serves nothing and the native API changes nothing
         self.is_importing = False
+        #: no client has used the imported store yet, so like a new one it believes the clock after any downtime
+        self.is_unused = False
         #: how far the import has got; only the node that carries it out knows
         self.import_progress = ""
         #: MinIO has written to the imported volume since this node began to serve

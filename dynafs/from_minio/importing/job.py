@@ -8,11 +8,13 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from dynafs.errors import DynafsError
 from dynafs.errors.counts import counted
 from dynafs.errors.messages import message_of
 from dynafs.from_minio.importing.changes import ChangeCheck
-from dynafs.from_minio.importing.client_changes import has_client_changed
+from dynafs.from_minio.importing.client_changes import has_client_changed, settings_digest
 from dynafs.from_minio.importing.copying import NeedsFreshImport, patiently
 from dynafs.from_minio.importing.inventory import Inventory
 from dynafs.from_minio.importing.one_pass import Pass
@@ -82,21 +84,33 @@ class ImportJob:
 
     async def _import(self) -> None:
         """Catch up with every change, since no client has used the store."""
-        state = self._kept.state
-        is_ignoring = state.is_ready and not self._is_only and os.environ.get(IGNORE_VARIABLE) == UNREADABLE
+        services = self._services
         try:
-            if is_ignoring:
-                await self._kept.save(traces=await asyncio.to_thread(traces_in, state.paths), ignored=UNREADABLE)
-            elif not await asyncio.to_thread(lambda: state.is_current and MinioWatch(state.paths).is_still()):
+            if await asyncio.to_thread(self._needs_pass):
                 await self._make_passes()
+            elif not self._is_only:  # this start may have created buckets, and that is no change by a client
+                spec = await patiently(partial(services.provisioner.export, with_secrets=True))
+                await self._kept.save(store_settings=settings_digest(spec))
         except NeedsFreshImport as need:
             await self._give_up(need)
             return
         if self._is_only:
-            await self._kept.save(passed_ms=self._services.clock.wall_ms())
+            await self._kept.save(passed_ms=services.clock.wall_ms())
         else:
-            await patiently(self._services.lifecycle.waits.begin_again)
+            await patiently(services.lifecycle.waits.begin_again)
             await self._kept.save(phase="complete")
+
+    def _needs_pass(self) -> bool:
+        state = self._kept.state
+        if state.is_ready and not self._is_only and os.environ.get(IGNORE_VARIABLE) == UNREADABLE:
+            try:
+                open_source(self._kept.stores, state)
+            except ImportRefused:
+                self._kept.state = replace(state, traces=traces_in(state.paths), ignored=UNREADABLE)
+                return False
+        watch = MinioWatch(state.paths)
+        # An earlier command may have lacked the variables of the webhooks.
+        return not (state.is_current and watch.is_still()) or (watch.has_volume and bool(self._root.webhooks))
 
     async def _make_passes(self) -> None:
         """Make one pass, or for a start as many as it takes for the volume to stand still."""

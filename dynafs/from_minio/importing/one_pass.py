@@ -70,7 +70,7 @@ class Pass:
                     report.say(line)
                 is_still = await asyncio.to_thread(self._is_still, volume)
                 if is_still or self._is_only:  # otherwise the next pass shows what was only being written
-                    self._check_refusals(survey, report)
+                    self._check_refusals(survey, report, inventory)
                 is_complete = is_still and not inventory.pending_count
                 if is_complete:
                     await self._open_source()
@@ -124,10 +124,10 @@ class Pass:
         )
         return digests.keys() - state.buckets.keys() if state.has_served else None
 
-    def _check_refusals(self, survey: Survey, report: Report) -> None:
+    def _check_refusals(self, survey: Survey, report: Report, inventory: Inventory) -> None:
         """The operator has to agree only once to go without something, as long as the volume stays the same."""
         state = self._kept.state
-        if report.refused_count > state.skipped_count or changes_in(survey, state):
+        if report.refused_count > state.skipped_count or inventory.pending_count or changes_in(survey, state):
             report.check(str(self._report_path))
 
     def _is_still(self, volume: Volume) -> bool:

@@ -15,6 +15,7 @@ from dynafs.from_minio.importing.report import SKIP_VARIABLE
 from dynafs.from_minio.importing.source import IGNORE_VARIABLE
 from dynafs.from_minio.importing.state import read_state, write_state
 from tests.support.minio_volumes import flip, minio_program
+from tests.support.ports import free_port
 from tests.support.releases import release
 from tests.support.xl_volumes import LOCKING, TIME_S, VERSIONING, A, B, XlVolume
 from tools.stress.migration.servers import DYNAFS, ROOT, ServerEnded, dynafs_on, minio_on
@@ -138,12 +139,14 @@ def test_drives_in_another_order_miss_no_delete(tmp_path):
     leave_traces(volume)
     imported(*reversed(volume.drives))
     delete(volume, "docs/brief")
-    with running(volume) as server:
+    # The variable has no effect on a volume that the store may follow.
+    with running(volume, **{IGNORE_VARIABLE: "unreadable"}) as server:
         assert objects(server) == FIRST
 
 
 def test_served_store_takes_uploads_and_deletes_nothing_until_a_client_changes_it(volume):
-    with running(volume):
+    imported(*volume.drives)
+    with running(volume, MINIO_DEFAULT_BUCKETS="declared"):
         pass
     delete(volume, "docs/a")
     volume.put("docs/b", b"again", time_s=TIME_S + 1)
@@ -245,11 +248,13 @@ def test_weeks_of_waiting_expire_nothing_and_raise_no_alarm(tmp_path, size):
         offset.write_bytes(struct.pack("d", days * DAY_S))
         leave_traces(volume)
         imported(*volume.drives, **clock)
-    with running(volume) as server:
-        text = status(volume.drives[0])[1]
-        assert [word for word in ("overdue", "clock", "away") if word in text] == [], text
-        assert "wait" in ended(launched("--data", volume.drives[0], "lifecycle", "logs"))[1]
-        assert objects(server) == FIRST | {"logs/old": b"due"}
+    for _ in range(2):
+        with running(volume) as server:
+            text = status(volume.drives[0])[1]
+            assert (text.startswith("healthy"), "warning" in text) == (True, False), text
+            assert "wait" in ended(launched("--data", volume.drives[0], "lifecycle", "logs"))[1]
+            assert objects(server) == FIRST | {"logs/old": b"due"}
+        assert "clock.jumped" not in server.log.read_text()
 
 
 def test_import_that_1_1_0_has_begun_catches_up_and_that_release_serves_no_prepared_store(volume, tmp_path):
@@ -263,3 +268,11 @@ def test_import_that_1_1_0_has_begun_catches_up_and_that_release_serves_no_prepa
     refusal(volume, **old)
     with running(volume) as server:
         assert objects(server) == {"docs/b": b"second"}
+
+
+def test_first_start_sets_the_webhooks_that_the_preparation_has_lacked(volume):
+    imported(*volume.drives)
+    address = f"127.0.0.1:{free_port()}"
+    webhook = {"MINIO_NOTIFY_WEBHOOK_ENABLE_APP": "on", "MINIO_NOTIFY_WEBHOOK_ENDPOINT_APP": f"http://{address}/hook"}
+    with running(volume, **webhook):
+        assert address in ended(launched("--data", volume.drives[0], "target", "list"))[1]

@@ -102,7 +102,7 @@ def _interrupt_all(work: Path, disk: _Disk) -> int:
         disk.unmount()
         disk.mount()
         state = read_state([store])
-        phase = "before the store" if state is None else "while copying" if state.fingerprint else "before copying"
+        phase = "before the store" if state is None else "while copying" if state.source else "before copying"
         with dynafs_on(work, str(drive)) as dynafs:
             problems = differences(expected, answers_of(dynafs.s3))
         if state is None or state.phase != "complete":

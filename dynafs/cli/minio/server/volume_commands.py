@@ -94,7 +94,9 @@ def import_volume(
     if state.phase == "complete" or state.is_ready:
         out.say(f"the import is complete, with {counted(state.skipped_count, 'item')} skipped")
     else:
-        out.say("the import is prepared; MinIO still uses the volume, so the next run or start copies the rest")
+        out.say("the import is prepared; MinIO still uses the volume")
+    if not state.has_served:
+        out.say("the next run, or the first start, copies what MinIO changes until then")
     out.say(f"its report is {volume.stores[0] / REPORT_FILE}")
 
 
