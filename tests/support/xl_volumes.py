@@ -60,6 +60,9 @@ class XlVolume:
     def make_bucket(self, name, **documents):
         for drive in self.drives:
             (drive / name).mkdir()
+        self.set_settings(name, **documents)
+
+    def set_settings(self, name, **documents):
         self.put(f".minio.sys/buckets/{name}/.metadata.bin", b"\1\0\1\0" + pack(documents))
 
     def list_pools(self, time_s=TIME_S, **drained):

@@ -120,7 +120,7 @@ class History:
             documents["ObjectLockConfigXML"] = pick([LOCKING, RETAINING])
         elif pick([True, False]):
             documents["VersioningConfigXML"] = pick([VERSIONING, SUSPENDED])
-        self.volume.put(f".minio.sys/buckets/{bucket}/.metadata.bin", b"\1\0\1\0" + msgspec.msgpack.encode(documents))
+        self.volume.set_settings(bucket, **documents)
 
     def drop(self, bucket):
         del self.buckets[bucket]

@@ -119,6 +119,34 @@ async def test_versions_under_compliance_are_amended_in_place(store, volume):
     assert after.lock.retention.until_ms > before.lock.retention.until_ms
 
 
+async def test_bucket_that_was_emptied_in_vain_is_filled_again(store, volume, monkeypatch):
+    """A pass has taken the bucket for a new one, but MinIO's settings were only missing for a while."""
+    await store.catch_up(volume)
+    volume.remove(".minio.sys/buckets/vault")
+
+    def kill(_):
+        raise InterruptedError
+
+    with monkeypatch.context() as patch, pytest.raises(InterruptedError):  # noqa: PT012
+        intercept_writes(patch, store.services, kill)
+        await store.catch_up(volume)
+    assert await store.read("vault/doc") is None
+    volume.set_settings("vault", VersioningConfigXML=VERSIONING, ObjectLockConfigXML=LOCKING)
+    await store.catch_up(volume)
+    assert await store.read("vault/doc", A) == b"first"
+
+
+async def test_null_version_of_a_later_suspension_may_have_replaced_something(store, volume):
+    volume.make_bucket("paused", VersioningConfigXML=VERSIONING)
+    await store.catch_up(volume)
+    later_ms = store.services.clock.wall_ms() + 1
+    volume.set_settings("paused", VersioningConfigXML=VERSIONING.replace(b"Enabled", b"Suspended"))
+    volume.put("paused/a", b"null", MTime=later_ms * 10**6)
+    await store.catch_up(volume)
+    past = await store.services.history.list_at("paused", "", "", "", 10, later_ms - 1)
+    assert past.unavailable == ["a"]
+
+
 async def test_pass_without_a_change_writes_nothing(store, volume, monkeypatch):
     volume.make_bucket("paused", VersioningConfigXML=VERSIONING.replace(b"Enabled", b"Suspended"))
     volume.put("paused/a", b"null")
