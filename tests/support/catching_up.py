@@ -1,7 +1,10 @@
 """Passes over a volume, without the job around them, and all that a store then shows."""
 
 import asyncio
+import socket
 from contextlib import closing, suppress
+
+import pytest
 
 from dynafs.config.endpoint import MANAGED_FOLDER
 from dynafs.core.files import FileName
@@ -103,6 +106,14 @@ async def follower_in(make_cluster, folder, node_count=1):
     cluster = make_cluster(count=node_count, n=node_count, r=majority, w=majority)
     await cluster.start()
     return Follower(cluster, folder)
+
+
+@pytest.fixture
+def hook_url():
+    """The address of a webhook that refuses connections. The test holds its port, so no other program gets them."""
+    with socket.socket() as held:
+        held.bind(("127.0.0.1", 0))
+        yield f"http://127.0.0.1:{held.getsockname()[1]}/"
 
 
 def intercept_writes(patch, services, note):

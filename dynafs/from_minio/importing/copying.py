@@ -146,8 +146,8 @@ class ObjectCopier:
                 continue
             failed.append((version.source, added))
             if not self._is_skipping:
-                return failed  # later versions would have to go again once this one is repaired
-        if self._only_uploads or not stored:
+                break  # later versions would have to go again once this one is repaired
+        if self._only_uploads or not stored or (failed and not self._is_skipping):
             return failed
         newest = max(stored.values(), key=attrgetter("number"))
         if newest.number < versions[-1].origin.number:
@@ -169,13 +169,18 @@ class ObjectCopier:
         newest = max((one.origin.number for one in fitting.values()), default=0)
         missing: list[PlannedVersion] = []
         for one in wanted:
-            # Versions are added in order, so those after a missing one must go first. That is in vain if it is damaged.
-            is_early = one.source.id not in fitting and one.origin.number < newest
-            if is_early and (reason := await asyncio.to_thread(_why_unreadable, one.source)):
+            if one.source.id in fitting and not missing:
+                continue
+            # Versions are added in order, so those after a missing one must go first. No sound copy goes in vain.
+            fitting.pop(one.source.id, None)
+            had = stored.get(one.source.id)
+            displaces = one.origin.number < newest or (had is not None and had.etag == one.draft.etag)
+            if displaces and (reason := await asyncio.to_thread(_why_unreadable, one.source)):
                 failed.append((one.source, reason))
-            elif missing or one.source.id not in fitting:
+            else:
                 missing.append(one)
-                fitting.pop(one.source.id, None)
+        if failed and not self._is_skipping:
+            return []
         for version_id, version in list(stored.items()):
             if version_id not in fitting:
                 await services.imports.remove(name, stored.pop(version_id))

@@ -11,10 +11,11 @@ import msgspec
 import pytest
 
 from dynafs.from_minio.importing.ledger import LEDGER_FILE
-from tests.support.catching_up import follower_in, intercept_writes
-from tests.support.minio_config import READ, account, attached, group, policy, user
+from tests.support.catching_up import follower_in, hook_url, intercept_writes
+from tests.support.minio_config import READ, account, attached, group, policy, settings, user
 from tests.support.xl_volumes import LOCKING, TIME_S, VERSIONING, XlVolume
 
+__all__ = ["hook_url"]
 SUSPENDED = VERSIONING.replace(b"Enabled", b"Suspended")
 RETAINING = LOCKING.replace(
     b"</ObjectLockC",
@@ -22,7 +23,9 @@ RETAINING = LOCKING.replace(
 )
 PUBLIC = '{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":["*"]},"Action":["s3:%s"],"Resource":["arn:aws:s3:::BUCKET/*"]}]}'  # noqa: E501
 EXPIRY = "<LifecycleConfiguration><Rule><ID>r</ID><Status>Enabled</Status><Expiration><Days>%d</Days></Expiration></Rule></LifecycleConfiguration>"  # noqa: E501
+EVENTS = "<NotificationConfiguration><QueueConfiguration><Event>s3:%s:*</Event><Queue>arn:minio:sqs::_:webhook</Queue></QueueConfiguration></NotificationConfiguration>"  # noqa: E501
 SETTINGS = {
+    "NotificationConfigXML": ["", EVENTS % "ObjectCreated", EVENTS % "ObjectRemoved"],
     "PolicyConfigJSON": ["", PUBLIC % "GetObject", PUBLIC % "PutObject"],
     "LifecycleConfigXML": ["", EXPIRY % 30_000, EXPIRY % 20_000],
     "QuotaConfigJSON": ["", '{"quota":1}', '{"quota":2}'],
@@ -39,9 +42,10 @@ class Killed(Exception):
 class History:
     """Changes a volume at random, as MinIO could."""
 
-    def __init__(self, folder, random):
+    def __init__(self, folder, random, hook_url):
         self.volume = XlVolume(folder, size=1, parity=0)
         self.random = random
+        self.hook_url = hook_url
         self.time_s = TIME_S
         self.buckets = {}
         #: {(path, id): the arguments of its write}
@@ -114,8 +118,8 @@ class History:
     def configure(self, bucket):
         pick = self.random.choice
         documents = self.buckets[bucket]
-        field = pick(list(SETTINGS))
-        documents[field] = pick(SETTINGS[field]).replace("BUCKET", bucket).encode()
+        for field in self.random.sample(list(SETTINGS), 3):
+            documents[field] = pick(SETTINGS[field]).replace("BUCKET", bucket).encode()
         if "ObjectLockConfigXML" in documents:
             documents["ObjectLockConfigXML"] = pick([LOCKING, RETAINING])
         elif pick([True, False]):
@@ -141,6 +145,10 @@ class History:
             )
         if pick([True, False]):
             files |= group("team", *users[: pick([0, 1, 3])]) | pick([{}, attached("groups/team", pick(policies))])
+        webhook = {"enable": pick(["on", "on", "off"]), "endpoint": self.hook_url + pick("ab")}
+        files |= settings(
+            notify_webhook=webhook | {"auth_token": pick(["", "first-token-of-hook", "other-token-of-hook"])}
+        )
         self.volume.remove(".minio.sys/config")
         for name, document in files.items():
             self.volume.put(f".minio.sys/config/{name}", json.dumps(document).encode())
@@ -157,9 +165,9 @@ def killing_after(write_count):
 
 
 @pytest.mark.parametrize("seed", range(8))
-async def test_catch_ups_equal_a_fresh_import(make_cluster, tmp_path, seed):
+async def test_catch_ups_equal_a_fresh_import(make_cluster, tmp_path, hook_url, seed):
     random = Random(seed)
-    history = History(tmp_path / "minio", random)
+    history = History(tmp_path / "minio", random, hook_url)
     follower = await follower_in(make_cluster, tmp_path / "follower", node_count=1 if seed % 8 else 3)
     for _ in range(8):
         for _ in range(random.randint(1, 12)):

@@ -13,10 +13,11 @@ from dynafs.core.files.notifications import NotificationRule
 from dynafs.from_minio.importing.copying import NOT_CARRIED, NeedsFreshImport
 from dynafs.from_minio.importing.report import SKIP_VARIABLE, ImportRefused
 from dynafs.objects.events.announcer import Announcer
-from tests.support.catching_up import follower_in, intercept_writes
+from tests.support.catching_up import follower_in, hook_url, intercept_writes
 from tests.support.minio_config import READ, account, attached, group, policy, user
 from tests.support.xl_volumes import LOCKING, TIME_S, VERSIONING, A, B, C, XlVolume
 
+__all__ = ["hook_url"]
 LATER_S = TIME_S + 10
 HELD = {"x-amz-object-lock-legal-hold": "ON"}
 ENCRYPTED = {"X-Minio-Internal-Server-Side-Encryption-Sealed-Key": b"a2V5"}
@@ -163,9 +164,9 @@ async def test_pass_without_a_change_writes_nothing(store, volume, monkeypatch):
     assert len(written) == 1
 
 
-async def test_catch_up_sends_no_event_and_passes_the_quota(store, client, volume, monkeypatch):
+async def test_catch_up_sends_no_event_and_passes_the_quota(store, client, volume, hook_url, monkeypatch):
     await store.catch_up(volume)
-    await client.set_target("hook", "http://127.0.0.1:9/")
+    await client.set_target("hook", hook_url)
     for bucket in ("plain", "vault"):
         await client.set_notifications(bucket, [NotificationRule(target="hook")])
     announced = []
@@ -211,6 +212,17 @@ async def test_refused_version_stays_in_the_store_unless_it_is_skipped(store, vo
     monkeypatch.setenv(SKIP_VARIABLE, "true")
     await store.catch_up(volume)
     assert await store.read("plain/a") is None
+
+
+async def test_sound_copy_is_not_given_up_for_a_damaged_one(store, volume):
+    await store.catch_up(volume)
+    volume.put("plain/a", b"first", headers={"X-Amz-Meta-Copied": "onto itself"})
+    damage(volume, "vault/doc")
+    damage(volume, "plain/a")
+    volume.put("vault/doc", b"early", id=C, time_s=TIME_S - 2)
+    with pytest.raises(ImportRefused, match="2 items"):
+        await store.catch_up(volume)
+    assert [await store.read(path) for path in ("plain/a", "vault/doc")] == [b"first", b"first"]
 
 
 async def test_skipped_version_takes_its_place_once_it_is_repaired(store, volume, monkeypatch):
