@@ -18,10 +18,10 @@ _CHANGES = (
     "mc rm store/app/3 store/history/a; mc tag set store/app/4 a=b; mc admin user rm store leaver; mc mb store/late",
     "mc rm store/app/5; echo newer | mc pipe store/app/2; mc admin user add store joiner joiner-secret",
 )
-#: What clients see. Its output is equal on both stores.
+#: What clients see, without the storage class, which only MinIO gives to a delete marker.
 _VIEW = """
-mc ls store | awk '{print $NF}'; mc admin user list store | awk '{print $1, $2}'; mc tag list store/app/4
-mc ls --versions store/history; mc ls --recursive store/app
+mc ls store | awk '{print $NF}'; mc admin user list store | awk '{print $1, $2}'; mc tag list store/app/4 | tail -n +2
+mc ls --versions store/history | sed 's/ STANDARD//'; mc ls --recursive store/app
 mc mirror --quiet store/app copy > /dev/null; cd copy; sha256sum *
 """
 #: It uploads without a pause, and prints each name that MinIO has acknowledged.
@@ -48,7 +48,7 @@ class Switch:
 
     def start_script(self, host: str, script: str) -> str:
         """Start a script with MinIO's own client, which does not retry."""
-        return self.group.start_script(self.engine.real_image, _ALIAS + script, options=(), HOST=host, **ROOT_KEY)
+        return self.group.start_script(self.engine.real_image, _ALIAS + script, HOST=host, **ROOT_KEY)
 
     def run(self, host: str, script: str) -> str:
         """Return the output of a script."""
@@ -78,7 +78,8 @@ class Switch:
         """dynafs must show what MinIO showed last."""
         found = self.run("new", _VIEW)
         different = sorted(set(found.splitlines()) ^ set(expected.splitlines()))
-        self.check(f"{len(found.splitlines())} lines of what clients see differ in {different[:5]}", found == expected)
+        text = f"clients see what MinIO showed last, in {len(found.splitlines())} lines"
+        self.check("\n".join([text, *different[:5]]), found == expected)
 
 
 @contextmanager
@@ -113,6 +114,8 @@ def check_rolling(engine: Engine) -> None:
         uploader = switch.start_uploader()
         group.wait_until_healthy(switch.start_dynafs())
         script = switch.start_script("new", "mc mb --ignore-existing store/app")
+        ours = group.start_script(engine.image, _ALIAS + "mc ls store/app/large", HOST="new", **ROOT_KEY)
+        group.wait_until("our mc says why it waits", lambda: "waiting" in group.log(ours))
         switch.wait_for_uploads(uploader, 200)
         switch.check("dynafs is healthy, and holds a start script", engine.state(script)["Running"])
         # Once the uploads end, dynafs may serve. So the last answers of MinIO are read afterwards, and change nothing.
@@ -120,6 +123,7 @@ def check_rolling(engine: Engine) -> None:
         expected = switch.run("old", _VIEW)
         group.stop(switch.old)
         group.output(script)
+        switch.check("both scripts go on afterwards", "large" in group.output(ours))
         switch.check_view(expected)
         uploads = set(group.log(uploader).split())
         switch.check(f"that includes all {len(uploads)} acknowledged uploads", uploads <= set(expected.split()))
