@@ -13,5 +13,5 @@ def test_drawn_history_has_minios_answers_before_and_after_the_removal(seed, tmp
     minio_program()
     if not installed_program("mc"):
         pytest.skip("mc is not installed; see testing.md")
-    outcome = outcome_of(drawn_plan(seed)._replace(passes={}), tmp_path / "seed")
+    outcome = outcome_of(drawn_plan(seed), tmp_path / "seed")
     assert outcome.problems == []

@@ -9,6 +9,8 @@ from tools.stress.migration.seeded.permissions import DENY, STRANGER, action_of
 from tools.stress.migration.seeded.questions import SETTINGS, Answer, Question
 from tools.stress.migration.seeded.report import Report
 
+_NO_DATE = "0001-01-01T00:00:00"
+
 
 class Difference(NamedTuple):
     """A field of an answer that MinIO has never given so. None stands for a missing field."""
@@ -79,6 +81,9 @@ class Comparison:
         if question.kind in ("versions", "objects"):
             # MinIO serves an object that lies inside another, but does not list it. Its reads are compared.
             return minios == [None] and Question("object", question.bucket, field.rpartition("/")[0]) in self._minios
+        if question.kind == "buckets":
+            # MinIO can lose the date of a bucket, as when a drive has missed that it was made again.
+            return ours is not None and _NO_DATE in minios
         if question.kind == "policy" and field != "status":
             # A statement that names users had no effect in MinIO.
             return ours is None and json.loads(field)["Principal"] != {"AWS": ["*"]}

@@ -46,7 +46,7 @@ def _access(minio: Source) -> Iterator[tuple[tuple[str, str], str]]:
 
 
 def changes_between(earlier: Facts, later: Facts) -> Counter[str]:
-    """Count the differences by their kinds."""
+    """Count the differences in users, buckets and versions by their kinds."""
     found = Counter[str]()
     for name in earlier.access | later.access:
         if verb := _verb(earlier.access.get(name), later.access.get(name)):
@@ -59,7 +59,15 @@ def changes_between(earlier: Facts, later: Facts) -> Counter[str]:
             found.update(f"bucket {verb}" for verb in verbs if verb)
         elif question.kind == "object":
             found.update(_of_version(old, new, is_key_left=question.path in keys))
-        elif question in later.answers and (verb := _verb(any(old.values()) and old, any(new.values()) and new)):
+    return found
+
+
+def changes_in_settings(earlier: Facts, later: Facts) -> Counter[str]:
+    """Count the differences in the settings of buckets by their kinds."""
+    found = Counter[str]()
+    for question in (one for one in later.answers if one.kind in SETTINGS):
+        old, new = earlier.answers.get(question, {}), later.answers[question]
+        if verb := _verb(any(old.values()) and old, any(new.values()) and new):
             found[f"bucket's {question.kind} {verb}"] += 1
     return found
 

@@ -27,6 +27,12 @@ def files_in(volume: Path) -> Files:
     return found
 
 
+def backdate_last_writes(volume: Path) -> None:
+    """Spare a command the 20 s for which it would watch for an idle MinIO."""
+    for path in (*volume.glob(f"*/{SYSTEM}/tmp"), *volume.glob(f"*/{SYSTEM}/tmp/*")):
+        os.utime(path, (0, 0))
+
+
 def changes(before: Files, after: Files, by: str) -> list[str]:
     """Return a problem for each path that differs."""
     return [f"{by} has changed {path}" for path in sorted(before | after) if before.get(path) != after.get(path)]

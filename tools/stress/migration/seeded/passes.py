@@ -48,5 +48,5 @@ def drawn_passes(rng: Random, workload: Workload, middle: int, step_count: int) 
     rng.shuffle(manners)
     later = rng.sample(range(middle + 5, step_count), 2)
     places = (rng.choice((rng.randrange(middle // 2, middle), later[0])), later[1])
-    exact = Pass(rng.choice((Manner.PAUSED, Manner.PAUSED, Manner.STOPPED)))
+    exact = Pass(rng.choice((Manner.STOPPED, Manner.PAUSED, Manner.STOPPED)))
     return {middle: exact} | {place: disturbed(manner) for place, manner in zip(places, manners, strict=True)}

@@ -10,8 +10,8 @@ from contextlib import ExitStack, contextmanager
 from threading import Timer
 
 from tools.stress.migration.seeded.commands import SKIP_VARIABLE, Command, Dynafs
-from tools.stress.migration.seeded.facts import Facts, changes_between, facts_of
-from tools.stress.migration.seeded.files import SYSTEM, changes, files_in
+from tools.stress.migration.seeded.facts import Facts, changes_between, changes_in_settings, facts_of
+from tools.stress.migration.seeded.files import SYSTEM, backdate_last_writes, changes, files_in
 from tools.stress.migration.seeded.passes import Manner, Pass
 from tools.stress.migration.seeded.report import kind_of
 from tools.stress.migration.seeded.source import Pool, Source
@@ -19,7 +19,7 @@ from tools.stress.migration.seeded.source import Pool, Source
 #: The import trusts only the times of files that are this old, and would otherwise skip nothing.
 SETTLED_S = 2.1
 _BEGUN = "import.progress"
-_AFRESH = re.compile(r"import\.afresh.*?reason=(.*)")
+_AFRESH = re.compile(r'the import begins afresh: (.*?)", "event"')
 
 
 class Preparation:
@@ -37,6 +37,8 @@ class Preparation:
         self.pools: list[Pool] = []
         self._named: list[Pool] = []
         self._prepared: Facts | None = None
+        #: Only a complete import has all settings of the buckets, so only then are they caught up with.
+        self._has_settings = False
         self._last: Facts | None = None
 
     @contextmanager
@@ -66,6 +68,7 @@ class Preparation:
         if not command.wait():
             self.pools = list(minio.pools)
             self._prepared = facts or self._prepared
+            self._has_settings |= ending == "complete"
 
     @contextmanager
     def _unchanged(self, drawn: Pass, minio: Source) -> Iterator[None]:
@@ -76,6 +79,8 @@ class Preparation:
                 time.sleep(drawn.overwrites.time_s)
             if drawn.manner is Manner.STOPPED:
                 minio.stop()
+                if not self.dynafs.is_in_place:
+                    backdate_last_writes(minio.volume)
             else:
                 stack.enter_context(minio.paused())
             before = files_in(minio.volume)
@@ -122,3 +127,5 @@ class Preparation:
         self.note_output(log)
         if self._prepared and self._last:
             self.caught_up = changes_between(self._prepared, self._last)
+            if self._has_settings:
+                self.caught_up += changes_in_settings(self._prepared, self._last)

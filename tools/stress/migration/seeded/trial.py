@@ -1,6 +1,5 @@
 """The side of dynafs: imports a recorded volume, compares, removes MinIO's files, and compares again."""
 
-import os
 import re
 import shutil
 from contextlib import ExitStack
@@ -9,7 +8,7 @@ import msgspec
 
 from tools.stress.migration.seeded.commands import SKIP_VARIABLE
 from tools.stress.migration.seeded.comparison import Comparison, Difference
-from tools.stress.migration.seeded.files import SYSTEM, changes, files_in, removal_problems
+from tools.stress.migration.seeded.files import backdate_last_writes, changes, files_in, removal_problems
 from tools.stress.migration.seeded.questions import Answer, Question
 from tools.stress.migration.seeded.recording import Recording, ask
 from tools.stress.migration.seeded.report import Report, kind_of, parse_report
@@ -37,6 +36,8 @@ class Trial:
         self._preparation = recording.preparation
         self._dynafs = recording.preparation.dynafs
         self._pools = recording.record.pools
+        # The server's command line does not name the drives of a store that is elsewhere.
+        self._needs_command = not self._dynafs.is_in_place and self._preparation.pools != self._pools
         self._report = Report([], [])
         self._kinds: set[str] = set()
         #: by the stage after which they were given
@@ -75,6 +76,8 @@ class Trial:
 
     def _import_and_remove(self) -> None:
         volume = self._recording.volume
+        if self._needs_command:
+            backdate_last_writes(volume)
         before = files_in(volume)
         with ExitStack() as stack:
             self._ask(self._import(stack), "after the import")
@@ -85,9 +88,7 @@ class Trial:
 
     def _remove(self) -> None:
         volume = self._recording.volume
-        # Otherwise the removal would wait for an idle MinIO to show itself.
-        for path in (*volume.glob(f"*/{SYSTEM}/tmp"), *volume.glob(f"*/{SYSTEM}/tmp/*")):
-            os.utime(path, (0, 0))
+        backdate_last_writes(volume)
         before = files_in(volume)
         words = ("remove", "--data", str(self._dynafs.data(self._pools)), "--yes")
         command = self._dynafs.start(*words)
@@ -124,8 +125,7 @@ class Trial:
         return server
 
     def _import_once(self, stack: ExitStack) -> Server:
-        # The server's command line does not name the drives of a store that is elsewhere.
-        if not self._dynafs.is_in_place and self._preparation.pools != self._pools:
+        if self._needs_command:
             command = self._dynafs.start_import(self._pools)
             if code := command.wait():
                 raise ServerEnded(code, command.output)
