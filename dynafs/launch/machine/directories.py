@@ -385,4 +385,6 @@ def _folders(volume: Volume) -> dict[int, Path]:
 
 
 def _is_set_up(data: Path) -> bool:
-    return exists(ManagedDirectory(data).path / KEPT_FILE)
+    """An import keeps MinIO's origins in each directory, also before that has a node."""
+    managed = ManagedDirectory(data)
+    return exists(managed.path / KEPT_FILE) and (managed.has_data or "node" in managed.kept())

@@ -7,12 +7,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 import urllib3
-from minio import MinioAdmin
-from minio.credentials import StaticProvider
 
 from dynafs.from_minio.volume import Volume
 from dynafs.from_minio.volume.highway_hash import highway_hash
 from tests.support.minio_config import attached, sealed, settings, user, volume_with
+from tests.support.minio_switch import admin_of
 from tests.support.minio_volumes import minio_program
 from tests.support.ports import free_port
 from tools.stress.migration.servers import DYNAFS, ROOT, Server, ServerEnded, client, dynafs_on, minio_on
@@ -43,11 +42,6 @@ def wait_until(condition):
     while not condition():
         assert time.monotonic() < deadline_s
         time.sleep(0.05)
-
-
-def admin_of(minio):
-    credentials = StaticProvider(ROOT_USER, ROOT_PASSWORD)
-    return MinioAdmin(endpoint=minio.url.removeprefix("http://"), credentials=credentials, secure=False)
 
 
 def run(*words):
