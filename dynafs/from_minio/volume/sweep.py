@@ -51,7 +51,7 @@ class Look(NamedTuple):
 
 
 class Visit(NamedTuple):
-    """What a folder has. is_listed: whether every drive has told what is below it."""
+    """What a folder has. is_listed: whether each drive that has listed its parent has listed it too."""
 
     path: str
     found: Sequence[Entry | Stray]
@@ -76,7 +76,7 @@ class Sweep:
         metas = []
         size_bytes = 0
         limit_ns = self._now_ns() - STAMP_AGE_NS_MIN
-        is_certain = not self._unlisted_above(path)
+        is_certain = not self._unlisted_above(folder)
         for drive in self._tree.drives:
             meta_path = f"{drive.root}/{folder}/{META_FILE}"
             try:
@@ -110,7 +110,7 @@ class Sweep:
     def _visit(self, look: Look) -> list[Visit]:
         """Read a folder, and those of its object's parts."""
         path = folder_of(look.path)
-        unlisted = self._unlisted_above(look.path)
+        unlisted = self._unlisted_above(path)
         drives = [drive for drive in self._tree.drives if drive not in unlisted]
 
         def divert(entry: os.DirEntry[str]) -> None:
@@ -125,17 +125,21 @@ class Sweep:
 
     def _visits_in(self, folder: Folder) -> Iterator[Visit]:
         found, of_parts = self._tree.findings_in(folder)
-        if folder.unlisted:
+        is_listed = folder.unlisted == self._unlisted_above(folder.path)
+        if not is_listed:
             self._unlisted[folder.path] = folder.unlisted
-        yield Visit(folder.object_path, found, is_listed=not folder.unlisted)
+        yield Visit(folder.object_path, found, is_listed=is_listed)
         for name in folder.subfolders.keys() - of_parts.keys():
             self._on_subfolder(object_path_of(f"{folder.path}/{name}"), 0)
         for child in of_parts.values():
             if child.files or child.subfolders or child.problems:
                 yield from self._visits_in(child)
 
-    def _unlisted_above(self, path: str) -> dict[Drive, str]:
-        return self._unlisted.get(folder_of(path).rpartition("/")[0], {}) if self._unlisted else {}
+    def _unlisted_above(self, folder: str) -> dict[Drive, str]:
+        while self._unlisted and (folder := folder.rpartition("/")[0]):
+            if folder in self._unlisted:
+                return self._unlisted[folder]
+        return {}
 
 
 def _has_obstacle(found: Entry | Stray) -> bool:

@@ -3,6 +3,7 @@
 import os
 import random
 import shutil
+from pathlib import Path
 from uuid import UUID
 
 import pytest
@@ -15,6 +16,7 @@ from dynafs.from_minio.importing.report import ImportRefused, Report
 from dynafs.from_minio.importing.server_plan import Root
 from dynafs.from_minio.importing.survey import PlannedObject, Survey
 from dynafs.from_minio.volume import Volume, sweep, xl_meta
+from dynafs.from_minio.volume.xl_tree import XlTree
 from tests.support.xl_volumes import TIME_S, VERSIONING, XlVolume, _container, pack
 
 pytestmark = pytest.mark.everyday
@@ -241,20 +243,49 @@ def test_new_settings_of_a_bucket_void_only_its_stamps(site):
     assert site.run() == ["plain/deep/three", "plain/one", "plain/two"]
 
 
-def test_objects_below_a_folder_that_cannot_be_listed_are_not_gone(site, monkeypatch):
+def deny_listing(patch, ending):
+    """The tests may run as root, whom no mode keeps out."""
     scandir = os.scandir
 
     def failing(path):
-        if str(path).endswith("plain/deep"):
+        if str(path).endswith(ending):
             raise PermissionError(13, "Permission denied", path)
         return scandir(path)
 
+    patch.setattr(os, "scandir", failing)
+
+
+def test_objects_below_a_folder_that_cannot_be_listed_are_not_gone(site, monkeypatch):
     site.delete("plain/one")
     with monkeypatch.context() as patch:
-        patch.setattr(os, "scandir", failing)
+        deny_listing(patch, "plain/deep")
         assert site.run() == ["plain/one"]
     assert any(line.startswith("not imported: plain/deep/three: it is unknown whether") for line in site.lines)
     site.run()
+    site.check()
+
+
+def test_the_other_drives_decide_below_a_folder_that_one_cannot_list(site, monkeypatch):
+    deny_listing(monkeypatch, "d0/plain")
+    assert site.run() == []
+    assert any(line.startswith("left out: one drive's copy of plain/deep/three") for line in site.lines)
+    site.check()
+
+
+def test_an_object_that_minio_writes_while_it_is_read_is_not_refused(site, monkeypatch):
+    site.volume.put("plain/new", b"new")
+    metas = {path: path.read_bytes() for drive in site.volume.drives for path in drive.glob("plain/new/xl.meta")}
+    for path in metas:
+        path.write_bytes(b"")
+    findings_in = XlTree.findings_in
+
+    def completing(tree, folder):
+        while folder.path == "plain/new" and metas:
+            Path.write_bytes(*metas.popitem())
+        return findings_in(tree, folder)
+
+    monkeypatch.setattr(XlTree, "findings_in", completing)
+    assert site.run() == ["plain/new"]
     site.check()
 
 
