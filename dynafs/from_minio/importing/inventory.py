@@ -78,13 +78,11 @@ class Change(NamedTuple):
     """An object that may differ between MinIO and the store.
 
     planned: None if the store should not have it.
-    stored: that of its last outcome.
     """
 
     name: FileName
     planned: PlannedObject | None
     may_exist: bool
-    stored: bytes = b""
 
 
 class Outcome(NamedTuple):
@@ -162,12 +160,6 @@ class Inventory:
         """Yield each object that the store may have, the digest of its last outcome, and whether it is pending."""
         for rows in self._pages(_NEXT_STORED):
             yield from ((_name_of(key), stored, bool(is_pending)) for _, key, stored, is_pending in rows)
-
-    def stored_of(self, name: FileName) -> bytes:
-        """Return the digest of an object's last outcome; empty if it has none."""
-        with self._using():
-            row = self._db.execute("SELECT stored FROM folders WHERE path = ?", (_key_of(name),)).fetchone()
-        return row[0] if row else b""
 
     def changes(self, survey: Survey) -> Iterator[list[Change]]:
         """Make a pass, and yield the changes in batches, which may be empty. Objects that are gone come last."""
@@ -265,8 +257,8 @@ class Inventory:
     def _write(self, visit: Visit) -> Change | None:
         """Bring the row of a folder up to date, and return what the store needs."""
         key = os.fsencode(visit.path)
-        query = "SELECT plan, may_exist, is_pending, stored FROM folders WHERE path = ?"
-        last_plan, may_exist, is_pending, stored = self._db.execute(query, (key,)).fetchone() or (b"", 0, 0, b"")
+        query = "SELECT plan, may_exist, is_pending FROM folders WHERE path = ?"
+        last_plan, may_exist, is_pending = self._db.execute(query, (key,)).fetchone() or (b"", 0, 0)
         if not (visit.found or may_exist):
             self._db.execute("DELETE FROM folders WHERE path = ?", (key,))
             return None
@@ -278,11 +270,11 @@ class Inventory:
         plan = b"" if is_refused else self._in_context(visit.path, tally.term)
         change = None
         if planned and (is_pending or not plan or plan != last_plan):
-            change = Change(planned.name, planned, bool(may_exist), stored)
+            change = Change(planned.name, planned, bool(may_exist))
         elif may_exist and not planned and is_refused:  # the store may have the only readable copy
             tally.tell("note", visit.path, _KEPT)
         elif may_exist and not planned:
-            change = Change(_name_of(key), None, may_exist=True, stored=stored)
+            change = Change(_name_of(key), None, may_exist=True)
         self._db.execute(_WRITE, (key, stamp, plan, msgspec.msgpack.encode(tally), change is not None))
         return change
 
