@@ -1,6 +1,7 @@
 """For how long S3 is away when dynafs takes MinIO's place, with and without a preparation."""
 
 import hashlib
+import os
 import random
 import re
 import shutil
@@ -36,11 +37,12 @@ RUNS = {
 
 
 class Start(NamedTuple):
-    """A start of dynafs, until S3 serves. work: of the emulated disk."""
+    """A start of dynafs, until S3 serves. work: of the emulated disk. cpu_s: depends less on other load."""
 
     away_s: float
     peak_mib: int
     work: Work | None = None
+    cpu_s: float = 0
 
 
 def minio_program() -> str:
@@ -52,6 +54,11 @@ def peak_mib(server: Server) -> int:
     """Return the most memory that a server has had."""
     (peak_kib,) = re.findall(r"VmHWM:\s+(\d+)", Path(f"/proc/{server.process.pid}/status").read_text())
     return int(peak_kib) // KIB
+
+
+def _cpu_s(server: Server) -> float:
+    fields = Path(f"/proc/{server.process.pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def fill(minio: Server, drive: Path, count: int, size_bytes: int) -> None:
@@ -93,9 +100,8 @@ def _start(work: Path, drive: Path, changed: Mapping[str, bytes | None], disk: D
     before = disk and disk.work
     began_s = time.monotonic()
     with dynafs_on(work, str(drive), **variables) as dynafs:
-        start = Start(
-            time.monotonic() - began_s, peak_mib(dynafs), disk.work.since(before) if disk and before else None
-        )
+        away_s = time.monotonic() - began_s
+        start = Start(away_s, peak_mib(dynafs), disk.work.since(before) if disk and before else None, _cpu_s(dynafs))
         if disk:
             disk.set_delays(are_on=False)
         for key, body in changed.items():
@@ -186,5 +192,5 @@ def print_fast_disk(work: Path, kept: Path, count: int) -> None:
     shutil.rmtree(drive / STORE_FOLDER, ignore_errors=True)
     keys = (f"{one // FOLDER_OBJECTS}/{one if one < UPLOADS_MAX else one % FOLDER_OBJECTS}" for one in range(count))
     start = _start(work, drive, _prepare(work, drive, dict.fromkeys(keys, SIZES_BYTES[0])), None)
-    print(f"| {count:,} objects | S3 is away, s | peak MiB of the node |\n| --- | ---: | ---: |")
-    print(f"| {RUNS['warm']} | {start.away_s:.1f} | {start.peak_mib} |")
+    print(f"| {count:,} objects | S3 is away, s | processor, s | peak MiB of the node |\n| --- | ---: | ---: | ---: |")
+    print(f"| {RUNS['warm']} | {start.away_s:.1f} | {start.cpu_s:.1f} | {start.peak_mib} |")
