@@ -71,7 +71,6 @@ async def serve(
     """
     restarted = asyncio.Event()
     node = Node(settings, restart=restarted.set, check_restart=check_restart)
-    node.attach()
     _prepare_loop(node)
     node.status.is_starting = on_started is not None
     node.status.is_provisioning = is_provisioning
@@ -81,8 +80,6 @@ async def serve(
     node.status.setting_origins = origins or {}
     waits: list[asyncio.Future[Any]] = [asyncio.create_task(event.wait()) for event in (stopped, restarted)]
     reporting = asyncio.create_task(report_status(lambda: _status_of(node, starting)))
-    # Imports make most objects. With those frozen now, the second call does not stall the first requests.
-    tame_garbage_collector()
     starting = asyncio.create_task(node.start())
     try:
         # A node that is still looking for its cluster can be stopped, too.
@@ -124,9 +121,12 @@ def _start_lasting(
 
 
 def _prepare_loop(node: Node) -> None:
+    node.attach()
     loop = asyncio.get_running_loop()
     loop.set_exception_handler(partial(_on_loop_failure, node))
     loop.set_default_executor(BulkExecutor(thread_name_prefix="asyncio"))
+    # Imports make most objects. With those frozen now, the second call does not stall the first requests.
+    tame_garbage_collector()
 
 
 def _on_loop_failure(node: Node, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:

@@ -1,0 +1,53 @@
+"""The steps of `dynafs minio import`, as its operator sees them. They raise StoreRefused and OSError."""
+
+from dynafs.cli.minio.server.credentials import root_in
+from dynafs.cli.minio.server.old_volume import OldVolume
+from dynafs.cli.minio.server.origins import carry_origins
+from dynafs.cli.minio.server.translation import Translation
+from dynafs.cli.terminal import out
+from dynafs.errors.counts import counted
+from dynafs.from_minio.importing.report import REPORT_FILE, ImportRefused, Report
+from dynafs.from_minio.importing.state import ImportState, read_state
+from dynafs.from_minio.importing.survey import Survey, open_volume
+from dynafs.from_minio.importing.turns import take_turn_to_import
+from dynafs.launch.imported import GivenDirectories, present_state
+
+
+def run_dry(found: Translation, volume: OldVolume) -> None:
+    """Show the report and the space needed."""
+    report = Report(out.say)
+    survey = Survey(open_volume(volume.drives), root_in(found), report)
+    for _ in survey.findings():
+        pass
+    for line in survey.accounts.lines():
+        report.say(line)
+    size = survey.size_bytes, survey.version_count
+    report.say(f"the volume has {survey.summary}; {volume.room(found).describe(*size)}")
+    report.say("a dry run reads no contents, so the import may still find damaged objects")
+    report.check("the report above")
+    volume.room(found).check(*size)
+
+
+def take_store(found: Translation, volume: OldVolume) -> ImportState | None:
+    """Return the state before the pass, or None if another command holds the store."""
+    if volume.is_new:
+        volume.begin(found)
+    if not take_turn_to_import(GivenDirectories(volume.stores).imported):
+        return None
+    volume.name_drives()
+    carry_origins(volume.stores, root_in(found))
+    return present_state(GivenDirectories(volume.stores))
+
+
+def show_result(volume: OldVolume, before: ImportState) -> None:
+    """Say how far the import is. The nodes also exit with 0 if a signal has stopped them."""
+    state = read_state(volume.stores) or before
+    if state.phase != "complete" and state.passed_ms in (0, before.passed_ms):
+        raise ImportRefused("the import is not complete; run this again to resume it")
+    if state.phase == "complete" or state.is_ready:
+        out.say(f"the import is complete, with {counted(state.skipped_count, 'item')} skipped")
+    else:
+        out.say("the import is prepared; MinIO still uses the volume")
+    if not state.has_served:
+        out.say("the next run, or the first start, copies what MinIO changes until then")
+    out.say(f"its report is {volume.stores[0] / REPORT_FILE}")
