@@ -27,7 +27,7 @@ def refusal(work, *drives):
     return " ".join(str(caught.value).split())
 
 
-def test_swap_there_and_back_keeps_every_answer_until_minio_writes(tmp_path_factory, tmp_path):
+def test_swap_there_and_back_keeps_every_answer_and_reports_a_delete(tmp_path_factory, tmp_path):
     (drive,), expected = copied_volume(tmp_path_factory, "compressed", tmp_path)
     before = files_of_minio(drive)
     with dynafs_on(tmp_path, str(drive)) as dynafs:
@@ -39,7 +39,9 @@ def test_swap_there_and_back_keeps_every_answer_until_minio_writes(tmp_path_fact
             pass
         # Deep in a bucket, while MinIO runs on: only its own folder shows this.
         minio.s3.delete_object(Bucket="plain", Key="sizes/31.bin")
-    assert "MinIO has changed objects or users" in refusal(tmp_path, drive)
+    with dynafs_on(tmp_path, str(drive)) as dynafs:
+        assert differences(expected, answers_of(dynafs.s3)) == []
+    assert "note: plain/sizes/31.bin" in (drive / ".dynafs/minio-import.txt").read_text()
 
 
 def test_killed_import_of_four_drives_resumes_to_the_same_answers(tmp_path_factory, tmp_path, rng):

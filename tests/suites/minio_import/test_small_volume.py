@@ -217,7 +217,7 @@ def test_import_that_cannot_store_why_it_has_stopped_still_exits_with_an_error(v
     draft = (stores[0] / STATE_FILE).with_suffix(".new")
     draft.mkdir()
     message = refusal(volume, DYNAFS_NODES_PER_DISK=nodes)
-    assert "docs/a.txt: its contents do not match its ETag" in message
+    assert "import.stopped" in message
     assert f"the import has stopped, and {stores[0]} cannot be written" in message
     draft.rmdir()
     with running(volume, DYNAFS_NODES_PER_DISK=nodes, **SKIP) as server:
