@@ -2,6 +2,7 @@
 
 import gzip
 import re
+from urllib.parse import urljoin
 
 from aiohttp import ClientSession
 
@@ -21,7 +22,7 @@ async def test_console_is_served_without_a_token(make_cluster, session: ClientSe
         assert response.headers["Cache-Control"] == "no-cache"
         page = await response.text()
     for address in re.findall(r'(?:href|src)="([^"]+)"', page):
-        async with session.get(cluster.url() + address) as response:
+        async with session.get(urljoin(f"{cluster.url()}/ui/files/", address)) as response:
             assert response.status == 200
             assert "immutable" in response.headers["Cache-Control"]
     async with session.get(f"{cluster.url()}/v1/files") as response:
@@ -75,3 +76,11 @@ def test_every_module_imports_files_that_exist() -> None:
                 elif step != ".":
                     parts.append(step)
             assert "/".join(parts) in assets, f"{path} imports {target}"
+
+
+async def test_a_root_adds_no_attribute_to_the_cookie(make_cluster, session: ClientSession) -> None:
+    cluster = make_cluster()
+    await cluster.launch("n1")
+    for root, path in (("/a/b", "/a/b/"), ("/a;Domain=test", "/"), ("a", "/")):
+        async with session.delete(f"{cluster.url()}/v1/session", headers={"X-Dynafs-Root": root}) as response:
+            assert f"; Path={path}; Max-Age=0;" in response.headers["Set-Cookie"]

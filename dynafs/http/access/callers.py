@@ -271,13 +271,15 @@ class Callers:
             raise Unauthorized("the key was revoked or has expired during the request", is_wrong=True)
         return found
 
-    def session_fields(self, caller: Caller, *, is_secure: bool) -> dict[str, str]:
+    def session_fields(self, caller: Caller, root: str, *, is_secure: bool) -> dict[str, str]:
         """Return the response headers that begin a console session for a caller.
 
         is_secure: whether the browser has connected over TLS.
         """
         now_ms = self._clock.wall_ms()
-        cookie = session_cookie(caller.reference, caller.secret, self._signing_key, now_ms, is_secure=is_secure)
+        cookie = session_cookie(
+            caller.reference, caller.secret, self._signing_key, now_ms, is_secure=is_secure, root=root
+        )
         return {"Set-Cookie": cookie, CONSOLE_HEADER: mark_of(caller.reference)}
 
     async def without_credential(self) -> Caller:

@@ -69,25 +69,26 @@ def session_of(cookies: str, key: bytes, mark: str = "") -> CookieSession | None
     return None
 
 
-def session_cookie(key_id: str, secret: str, key: bytes, now_ms: int, *, is_secure: bool) -> str:
+def session_cookie(key_id: str, secret: str, key: bytes, now_ms: int, *, is_secure: bool, root: str = "") -> str:
     """Return the value of the Set-Cookie header that begins a session.
 
     key: the cluster's key for signing cookies.
     is_secure: whether the browser has connected over TLS.
+    root: the console's path at a proxy. Applications beside it do not get the cookie.
     """
     expires_s = now_ms // 1000 + LIFETIME_S
     value = f"{key_id}.{expires_s}.{_mac(secret, key_id, expires_s)}"
-    return _set_cookie(f"{value}.{_signature(value, key)}", LIFETIME_S, is_secure=is_secure)
+    return _set_cookie(f"{value}.{_signature(value, key)}", LIFETIME_S, root, is_secure=is_secure)
 
 
-def end_of_session(*, is_secure: bool) -> str:
+def end_of_session(root: str, *, is_secure: bool) -> str:
     """Return the value of Set-Cookie that ends a session."""
-    return _set_cookie("", 0, is_secure=is_secure)
+    return _set_cookie("", 0, root, is_secure=is_secure)
 
 
-def _set_cookie(value: str, lasts_s: int, *, is_secure: bool) -> str:
+def _set_cookie(value: str, lasts_s: int, root: str, *, is_secure: bool) -> str:
     secure = "; Secure" if is_secure else ""
-    return f"{SESSION_COOKIE}={value}; Path=/; Max-Age={lasts_s}; HttpOnly; SameSite=Strict{secure}"
+    return f"{SESSION_COOKIE}={value}; Path={root}/; Max-Age={lasts_s}; HttpOnly; SameSite=Strict{secure}"
 
 
 def _mac(secret: str, key_id: str, expires_s: int) -> str:

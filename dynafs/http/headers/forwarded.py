@@ -4,14 +4,24 @@ Any client can send these headers, so they may only shape the response to that c
 `access.proxies` instead.
 """
 
+import re
 from collections.abc import Mapping
 
 from aiohttp import web
+
+#: Visible ASCII without the semicolon, which would end a cookie's path.
+_ROOT = re.compile(r"/[!-:<-~]{1,200}")
 
 
 def forwarded_part(headers: Mapping[str, str], part: str) -> str:
     """Return X-Forwarded-PART according to the first proxy; empty if there is none."""
     return headers.get(f"X-Forwarded-{part}", "").partition(",")[0].strip()
+
+
+def console_root(headers: Mapping[str, str]) -> str:
+    """Return the path below which a proxy serves this node, as the console reports it; empty if there is none."""
+    root = headers.get("X-Dynafs-Root", "")
+    return root if _ROOT.fullmatch(root) else ""
 
 
 def uses_tls(request: web.BaseRequest) -> bool:

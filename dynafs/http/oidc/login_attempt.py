@@ -70,8 +70,8 @@ def seeds_in(cookies: str) -> list[str]:
     return _COOKIE.findall(cookies) or ["0"]
 
 
-def seed_cookie(seed: str, *, is_secure: bool) -> str:
+def seed_cookie(seed: str, root: str, *, is_secure: bool) -> str:
     """Return the value of Set-Cookie; an empty seed removes it."""
     lasts_s = LIFETIME_S if seed else 0
     secure = "; Secure" if is_secure else ""
-    return f"dynafs-login={seed}; Path=/v1/login; Max-Age={lasts_s}; HttpOnly; SameSite=Lax{secure}"
+    return f"dynafs-login={seed}; Path={root}/v1/login; Max-Age={lasts_s}; HttpOnly; SameSite=Lax{secure}"

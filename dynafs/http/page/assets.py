@@ -24,6 +24,10 @@ HOME = "ui/files/"
 ASSETS_PREFIX = "/ui/assets/"
 #: Where the digest of all assets stands in the page.
 BUILD_MARK = b"BUILD"
+#: Where the page has the way from its own address up to the node's root, which a proxy may have put below a path.
+ROOT_MARK = b"ROOT/"
+#: A page with more slashes in its address gets absolute links, so that few versions of it are kept.
+DEPTH_MAX = 64
 #: Where the page names all modules, so that a browser asks for them at once instead of following imports step by step.
 MODULES_MARK = b"MODULES"
 #: Where the page has the pattern of the bucket names that S3 allows, and the warning for others.
@@ -77,7 +81,7 @@ class Page:
     def __init__(self, assets: Assets | None = None) -> None:
         self._assets = _own_assets() if assets is None else assets
         modules = "\n".join(
-            f'<link rel="modulepreload" href="{ASSETS_PREFIX}BUILD/{path}">'
+            f'<link rel="modulepreload" href="ROOT{ASSETS_PREFIX}BUILD/{path}">'
             for path in sorted(self._assets)
             if path.endswith(".js")
         )
@@ -85,10 +89,9 @@ class Page:
         page = page.replace(BUILD_MARK, self._assets.build.encode())
         pattern = html.escape(S3_BUCKET_PATTERN.pattern)
         warning = html.escape(NOT_FOR_S3.replace("`", ""))
-        page = page.replace(
+        self._template = page.replace(
             S3_NAMES_MARK, f'<meta name="s3-names" content="{pattern}" data-warning="{warning}">'.encode()
         )
-        self._page = _asset("index.html", page)
 
     def answer(self, path: str, headers: Mapping[str, str]) -> web.Response:
         """Return the response for a path of the console. Raises NotFound."""
@@ -96,18 +99,20 @@ class Page:
             return web.Response(status=303, headers={"Location": HOME})
         if path.startswith(ASSETS_PREFIX):
             return self._asset(path[len(ASSETS_PREFIX) :], headers)
-        return self._show(headers)
+        return self._show(path, headers)
 
-    def answer_unknown(self, headers: Mapping[str, str]) -> web.Response:
+    def answer_unknown(self, path: str, headers: Mapping[str, str]) -> web.Response:
         """Return the page for an address that leads nowhere; it says where to go on."""
-        response = self._show(headers)
+        response = self._show(path, headers)
         response.set_status(404)
         return response
 
-    def _show(self, headers: Mapping[str, str]) -> web.Response:
-        """Return the page, which is the same for every address below /ui/."""
+    def _show(self, path: str, headers: Mapping[str, str]) -> web.Response:
+        """Return the page, which differs between addresses only in the links to its assets."""
+        depth = path.count("/")
+        root = b"../" * (depth - 1) if depth <= DEPTH_MAX else b"/"
         fields = {"Cache-Control": "no-cache", "Content-Security-Policy": CONTENT_SECURITY_POLICY}
-        return _response(self._page, headers, fields)
+        return _response(_page_with(self._template, root), headers, fields)
 
     def _asset(self, path: str, headers: Mapping[str, str]) -> web.Response:
         """Return the response for an asset whose path has the form BUILD/NAME.
@@ -125,6 +130,11 @@ class Page:
 def is_for_people(method: str, path: str, headers: Mapping[str, str]) -> bool:
     """Return whether a person opened this address in a browser. Below /v1/ every error is JSON."""
     return method == "GET" and not path.startswith("/v1/") and "text/html" in headers.get("Accept", "")
+
+
+@cache
+def _page_with(template: bytes, root: bytes) -> Asset:
+    return _asset("index.html", template.replace(ROOT_MARK, root))
 
 
 def _response(asset: Asset, headers: Mapping[str, str], fields: dict[str, str]) -> web.Response:

@@ -23,7 +23,7 @@ REFUSED = {
 }
 #: Likewise, for those that can be ignored.
 IGNORED = {
-    "BROWSER_REDIRECT_URL": "the console needs a host name or a port of its own, and does not run below a path",
+    "BROWSER_REDIRECT_URL": "the console finds its address by itself, also below a path",
     "NOTIFY_.*": "events go only to webhooks; use MINIO_NOTIFY_WEBHOOK_* or `dynafs target set`",
     "AUDIT_.*": "each node keeps an audit log; see `dynafs audit`",
     "LOGGER_.*": "the log goes to standard error",

@@ -9,6 +9,7 @@ from dynafs.core.access.provider import check_provider_name, client_secret_in
 from dynafs.core.access.session import DURATION_S_MAX, Terms
 from dynafs.errors import IdentityTokenInvalid, NotFound, ProviderUnavailable, RequestInvalid
 from dynafs.http.access.callers import Caller, Callers
+from dynafs.http.headers.forwarded import console_root
 from dynafs.http.oidc.exchange_budget import ExchangeBudget
 from dynafs.http.oidc.identities import KnownProvider, WebIdentities
 from dynafs.http.oidc.login_attempt import LoginAttempt, new_seed, seed_cookie, seeds_in
@@ -83,7 +84,8 @@ class LoginRoutes:
         attempt = self._attempt(call.request.general, call.target, new_seed(self._services.clock))
         if not (endpoint := (await client.discover()).authorization_endpoint):
             raise ProviderUnavailable("the provider has no authorization endpoint")
-        cookie = seed_cookie(attempt.seed, is_secure=attempt.redirect_uri.startswith("https:"))
+        root = console_root(call.request.general.headers)
+        cookie = seed_cookie(attempt.seed, root, is_secure=attempt.redirect_uri.startswith("https:"))
         return json_response(LoginUrl(attempt.url(client.provider, endpoint)), 200, {"Set-Cookie": cookie})
 
     async def finish(self, call: Call[str, NoQuery, LoginCode]) -> web.StreamResponse:
@@ -106,8 +108,10 @@ class LoginRoutes:
         caller = request.caller = Caller(known.key, known.secret)
         request.details = {"name": known.key.name, "parents": known.key.session.granting}
         is_secure = attempt.redirect_uri.startswith("https:")
-        fields = self._callers.session_fields(caller, is_secure=is_secure)
-        return web.Response(status=204, headers=[*fields.items(), ("Set-Cookie", seed_cookie("", is_secure=is_secure))])
+        root = console_root(request.headers)
+        fields = self._callers.session_fields(caller, root, is_secure=is_secure)
+        no_seed = seed_cookie("", root, is_secure=is_secure)
+        return web.Response(status=204, headers=[*fields.items(), ("Set-Cookie", no_seed)])
 
     async def _offered(self, name: str) -> KnownProvider:
         found = await self._identities.named(name)
@@ -119,4 +123,5 @@ class LoginRoutes:
         # The gatekeeper has checked that this is the node's own origin, as the browser sees it through any proxy.
         if not (origin := request.headers.get("Origin")):
             raise RequestInvalid("Origin", "this login is for browsers; programs use AssumeRoleWithWebIdentity")
-        return LoginAttempt(self._services.settings.cluster.secret, seed, f"{origin}/ui/login/{provider}")
+        redirect_uri = f"{origin}{console_root(request.headers)}/ui/login/{provider}"
+        return LoginAttempt(self._services.settings.cluster.secret, seed, redirect_uri)

@@ -20,7 +20,7 @@ from dynafs.errors import RequestInvalid, Unauthorized
 from dynafs.http.access.callers import Caller, Callers
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.session import end_of_session
-from dynafs.http.headers.forwarded import uses_tls
+from dynafs.http.headers.forwarded import console_root, uses_tls
 from dynafs.http.native.endpoints import endpoints_for
 from dynafs.http.native.missing_buckets import has_bucket
 from dynafs.http.native.queries import SessionQuery
@@ -70,14 +70,14 @@ class SessionRoutes:
             raise
         request.caller = caller
         request.details = login
-        fields = self._callers.session_fields(caller, is_secure=_is_secure(request))
+        fields = self._callers.session_fields(caller, console_root(request.headers), is_secure=_is_secure(request))
         return json_response(self._shown(caller, request), 201, fields)
 
     async def log_out(self, call: PlainCall) -> web.StreamResponse:
         """End the session of this browser."""
-        return web.Response(
-            status=204, headers={"Set-Cookie": end_of_session(is_secure=_is_secure(call.request.general))}
-        )
+        request = call.request.general
+        cookie = end_of_session(console_root(request.headers), is_secure=_is_secure(request))
+        return web.Response(status=204, headers={"Set-Cookie": cookie})
 
     async def sign(self, call: Call[None, NoQuery, UrlToSign]) -> web.StreamResponse:
         """Sign a URL with the caller's key, for a file that it may get or put."""

@@ -2,6 +2,15 @@
  * Calls of the public HTTP API, which anything else can make, too; /openapi.json describes it.
  */
 
+/** The path below which a proxy serves the node, such as "/minio", or "". Otherwise the console uses the node's own paths. */
+export const ROOT = new URL("../../../..", import.meta.url).pathname.slice(0, -1);
+
+/** @param {string} address a path of the node, or a whole URL @returns {string} what the browser has to ask for */
+export const rooted = (address) => (address.startsWith("/") ? ROOT + address : address);
+
+/** @param {{pathname: string}} place a link or the location @returns {string} its path on the node, or "" if it leads elsewhere */
+export const pathOnNode = ({ pathname }) => (pathname.startsWith(`${ROOT}/`) ? pathname.slice(ROOT.length) : "");
+
 /** A request that failed, in words for people. */
 export class ApiError extends Error {
   /**
@@ -72,7 +81,7 @@ export async function send(method, path, options = {}) {
   const body = json === undefined ? options.body : JSON.stringify(json);
   let response;
   try {
-    response = await fetch(url(path, options.query), { method, body, signal, headers: { ...consoleHeader(), ...FORMAT, ...headers } });
+    response = await fetch(rooted(url(path, options.query)), { method, body, signal, headers: { ...consoleHeader(), ...FORMAT, ...headers } });
   } catch (error) {
     if (signal?.aborted) throw error;
     report(false);
@@ -87,14 +96,16 @@ export async function send(method, path, options = {}) {
 }
 
 const CONSOLE = "X-Dynafs-Console";
-const MARK = "dynafs-mark";
+const MARK = `dynafs-mark${ROOT}`;
+/** A proxy that takes a path off hides it from the node, and often the host too. @type {Record<string, string>} */
+const PUBLIC_ADDRESS = ROOT ? { "X-Dynafs-Root": ROOT, "X-Forwarded-Host": location.host } : {};
 
 /**
  * No page of another site can send this header. Its value names the key that was logged in with here, so that the node
  * ignores a cookie which a page on another port has planted: such a page shares cookies with the console, but no storage.
  */
 export function consoleHeader() {
-  return { [CONSOLE]: localStorage.getItem(MARK) ?? "mark=" };
+  return { [CONSOLE]: localStorage.getItem(MARK) ?? "mark=", ...PUBLIC_ADDRESS };
 }
 
 /** Post a login, and accept its cookie from now on. @param {string} path @param {any} json @returns {Promise<Response>} */

@@ -3,10 +3,11 @@
  * Strings, also those of labels and tooltips, pass through `text.js`, so that no view can forget to escape a name.
  */
 
+import { rooted } from "./api.js";
 import { escaped, isolated, phrases } from "./text.js";
 
-/** Attributes that people see or hear. @type {Record<string, (text: string) => string>} */
-const SHOWN = { title: isolated, placeholder: isolated, alt: escaped, "aria-label": escaped };
+/** Attributes that people see or hear, and addresses. @type {Record<string, (text: string) => string>} */
+const CONVERTED = { title: isolated, placeholder: isolated, alt: escaped, "aria-label": escaped, href: rooted, src: rooted };
 
 /** @typedef {Node | string | number | null | undefined | false} Child */
 
@@ -26,7 +27,7 @@ export function h(tag, attributes = {}, ...children) {
     if (value === null || value === undefined || value === false) continue;
     if (typeof value === "function") listen(element, name.slice(2), value);
     else if (name === "value" || name === "checked" || name === "indeterminate") /** @type {any} */ (element)[name] = value;
-    else element.setAttribute(name, value === true ? "" : (SHOWN[name] ?? String)(String(value)));
+    else element.setAttribute(name, value === true ? "" : (CONVERTED[name] ?? String)(String(value)));
   }
   element.append(...nodes(children));
   return element;

@@ -1,5 +1,6 @@
 /** Where other programs and people find this node: links, commands to paste, and the S3 endpoint. */
 
+import { ROOT, rooted } from "./api.js";
 import { h } from "./element.js";
 import { command } from "./notes.js";
 
@@ -19,7 +20,7 @@ export function learnEndpoints(session) {
 export function linkTo(path) {
   // The page's own address is best, since a proxy may hide it from the node; but loopback is of no use to others.
   const isLocal = /^(localhost|127\.[\d.]+|\[::1\])$/.test(location.hostname);
-  return `${isLocal && endpoints ? endpoints.url : location.origin}${path}`;
+  return `${isLocal && endpoints && !ROOT ? endpoints.url : location.origin + ROOT}${path}`;
 }
 
 /** @param {string} path of a file, percent-encoded @returns {HTMLElement[]} how to store photo.jpg there from a terminal */
@@ -27,7 +28,7 @@ export function uploadExample(path) {
   const key = needsKey ? ' -H "Authorization: Bearer $DYNAFS_TOKEN"' : "";
   const trust = endpoints?.has_own_authority ? ' --cacert "$DYNAFS_CA"' : "";
   // A quote in the name of a folder would end that of the command.
-  const example = command(`curl -T photo.jpg${key}${trust} '${location.origin}${path.replaceAll("'", "%27")}'`);
+  const example = command(`curl -T photo.jpg${key}${trust} '${location.origin}${rooted(path).replaceAll("'", "%27")}'`);
   if (!key && !trust) return [example];
   const meanings = [key && "DYNAFS_TOKEN is a key as ID.SECRET.", trust && "DYNAFS_CA is the cluster's ca.pem."].filter(Boolean).join(" ");
   return [example, h("p", {}, `${meanings} On the node's machine, first run `, h("code", {}, 'eval "$(dynafs credentials --data DIR)"'))];

@@ -4,6 +4,7 @@ import { homeAddress } from "./access/home.js";
 import { showActivity } from "./activity/overview.js";
 import { showTargets } from "./activity/targets.js";
 import { showTrace } from "./activity/trace.js";
+import { rooted } from "./api.js";
 import { showChange } from "./cluster/change.js";
 import { showMachine } from "./cluster/machine.js";
 import { showNode } from "./cluster/node.js";
@@ -62,7 +63,7 @@ function showUnknown({ view }) {
   setTitle("Not found");
   const home = h("a", { href: "/ui/files/", class: "button primary" }, "Go to objects");
   const text = "Perhaps the address is cut off or has a typing error. Stored objects have addresses like this one:";
-  const example = h("code", {}, "/v1/files/BUCKET/PATH");
+  const example = h("code", {}, rooted("/v1/files/BUCKET/PATH"));
   fill(view, h("div", { class: "empty" }, icon("search"), h("h2", {}, "There is nothing at ", h("code", {}, location.pathname)), h("p", {}, text), example, home));
 }
 
@@ -71,7 +72,7 @@ const start = currentRoute();
 if (start.place === "files" && !start.parts[0]) {
   // After a failure, the list of buckets says what is wrong.
   const home = await homeAddress(session).catch(() => "");
-  if (home) history.replaceState(null, "", home);
+  if (home) history.replaceState(null, "", rooted(home));
 }
 const shell = makeShell((place) => mayUse(session, place), render);
 shell.setAccount(...account(session));

@@ -1,6 +1,6 @@
 /** Keeping a view up to date, while its page is in sight. */
 
-import { ApiError, url } from "./api.js";
+import { ApiError, rooted, url } from "./api.js";
 import { h } from "./element.js";
 import { noteFailure } from "./notes.js";
 
@@ -42,7 +42,7 @@ export function follow(action, watched, signal) {
   };
   const connect = () => {
     source?.close();
-    source = new EventSource(url("/v1/events", watched));
+    source = new EventSource(rooted(url("/v1/events", watched)));
     source.addEventListener("change", run);
     source.addEventListener("error", () => {
       const isOver = source?.readyState === EventSource.CLOSED;

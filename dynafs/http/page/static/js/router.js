@@ -1,6 +1,6 @@
 /** Addresses of views: each view has one, so that reloading, going back and sending a link all work. */
 
-import { encodePath, url } from "./api.js";
+import { encodePath, pathOnNode, rooted, url } from "./api.js";
 
 /**
  * @typedef {object} Route
@@ -11,7 +11,7 @@ import { encodePath, url } from "./api.js";
 
 /** @returns {Route} */
 export function currentRoute() {
-  const [, first, place = "files", ...parts] = location.pathname.split("/");
+  const [, first, place = "files", ...parts] = pathOnNode(location).split("/");
   if (first !== "ui") return { place: "", parts: [], query: new URLSearchParams() };
   return { place: place || "files", parts: parts.flatMap((one) => decoded(one).split("/")), query: new URLSearchParams(location.search) };
 }
@@ -49,8 +49,8 @@ let render = () => {};
 
 /** @param {string} address @param {{replace?: boolean}} [options] */
 export function go(address, { replace = false } = {}) {
-  if (replace) history.replaceState(null, "", address);
-  else history.pushState(null, "", address);
+  if (replace) history.replaceState(null, "", rooted(address));
+  else history.pushState(null, "", rooted(address));
   render();
 }
 
@@ -66,9 +66,9 @@ export function startRouting(action) {
     const link = /** @type {Element} */ (event.target).closest("a");
     const isPlain = event.button === 0 && !event.ctrlKey && !event.metaKey && !event.shiftKey && !event.altKey;
     if (!link || !isPlain || event.defaultPrevented || link.target || link.hasAttribute("download")) return;
-    if (link.origin !== location.origin || !link.pathname.startsWith("/ui/")) return;
+    if (link.origin !== location.origin || !pathOnNode(link).startsWith("/ui/")) return;
     event.preventDefault();
-    go(link.pathname + link.search);
+    go(pathOnNode(link) + link.search);
   });
   render();
 }

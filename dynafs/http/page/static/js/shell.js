@@ -1,6 +1,6 @@
 /** The frame around every view: where one can go, as whom one is here, and whether the node replies. */
 
-import { onReachable } from "./api.js";
+import { onReachable, rooted } from "./api.js";
 import { watchVerdict } from "./cluster/health.js";
 import { fill, h } from "./element.js";
 import { icon } from "./icons.js";
@@ -34,7 +34,7 @@ const RETRY_MS = 2000;
  * @returns {Shell}
  */
 export function makeShell(isAllowed, onback) {
-  const base = new URL("../icon.svg", import.meta.url).pathname;
+  const base = new URL("../icon.svg", import.meta.url).href;
   const links = new Map(
     PLACES.filter(([place]) => isAllowed(place)).map(([place, title, address]) => {
       const count = h("span", { class: "count", hidden: true });
@@ -80,7 +80,7 @@ function watchNode(banners, onback) {
   const text = "This node does not reply. What is on the page may be old; it goes on when the node is back.";
   const banner = h("div", { class: "banner", role: "alert" }, icon("warning"), text);
   const look = async () => {
-    const isBack = await fetch("/healthz").then((response) => response.ok, () => false);
+    const isBack = await fetch(rooted("/healthz")).then((response) => response.ok, () => false);
     if (!isBack) {
       setTimeout(look, RETRY_MS);
       return;

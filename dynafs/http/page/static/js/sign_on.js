@@ -1,6 +1,6 @@
 /** Logging in through an OpenID Connect provider. */
 
-import { beginSession, call } from "./api.js";
+import { beginSession, call, pathOnNode, rooted } from "./api.js";
 import { h } from "./element.js";
 
 const RETURN_TO = "dynafs-return-to";
@@ -24,10 +24,10 @@ async function begin(provider) {
 
 /** Finish a login if a provider has just sent the browser back. @returns {Promise<string>} why it failed, or "" */
 export async function finishSignOn() {
-  const provider = /^\/ui\/login\/([\w-]+)$/.exec(location.pathname)?.[1];
+  const provider = /^\/ui\/login\/([\w-]+)$/.exec(pathOnNode(location))?.[1];
   if (!provider) return "";
   const query = new URLSearchParams(location.search);
-  history.replaceState(null, "", sessionStorage.getItem(RETURN_TO) ?? "/ui/files/");
+  history.replaceState(null, "", sessionStorage.getItem(RETURN_TO) ?? rooted("/ui/files/"));
   sessionStorage.removeItem(RETURN_TO);
   // Anyone can make such a link, so only an error code is shown, not a text.
   if (!query.has("code")) return `The provider refused the login (${/^\w{1,40}$/.exec(query.get("error") ?? "") ?? "no code"}).`;

@@ -1,6 +1,6 @@
 /** What both views of a trace have: its filters, which are in the address, and a line on what it lacks. */
 
-import { call, url } from "../api.js";
+import { call, pathOnNode, url } from "../api.js";
 import { fill, h, redraw, setTitle } from "../element.js";
 import { editable, field } from "../fields.js";
 import { byName, counted } from "../format.js";
@@ -65,7 +65,7 @@ function filterForm(filters, pause) {
     event.preventDefault();
     const focused = document.activeElement?.getAttribute("name") ?? "";
     const chosen = [...texts.map(({ name, read }) => [name, read() || null]), ...switches.map(({ name, input }) => [name, input.checked || null])];
-    go(url(location.pathname, Object.fromEntries(chosen)), { replace: true });
+    go(url(pathOnNode(location), Object.fromEntries(chosen)), { replace: true });
     document.getElementsByName(focused)[0]?.focus();
   };
   /** @type {HTMLFormElement} */

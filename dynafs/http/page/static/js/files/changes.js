@@ -1,6 +1,6 @@
 /** Making folders, and deleting with a time to take it back. */
 
-import { ApiError, call, consoleHeader, fileUrl, send } from "../api.js";
+import { ApiError, call, consoleHeader, fileUrl, rooted, send } from "../api.js";
 import { counted } from "../format.js";
 import { askText, note, noteFailure } from "../notes.js";
 import { withRetries } from "../retries.js";
@@ -106,7 +106,7 @@ export function removeEntries(bucket, entries, onchanged, versioning) {
   const actNow = () => {
     const known = waiting.get(actOnce) ?? [];
     end();
-    for (const { path, etag } of known) void fetch(fileUrl(bucket, path), { method: "DELETE", keepalive: true, headers: { ...consoleHeader(), ...(isConditional && onlyOver(etag)) } });
+    for (const { path, etag } of known) void fetch(rooted(fileUrl(bucket, path)), { method: "DELETE", keepalive: true, headers: { ...consoleHeader(), ...(isConditional && onlyOver(etag)) } });
   };
   const timer = setTimeout(actOnce, UNDO_MS);
   waiting.set(actOnce, null);

@@ -4,7 +4,7 @@ import { accessAt } from "../access/allowed.js";
 import { showAccess } from "../access/folder_access.js";
 import { waysDown } from "../access/home.js";
 import { publicBadge } from "../access/public.js";
-import { ApiError } from "../api.js";
+import { ApiError, rooted } from "../api.js";
 import { fill, h, redraw, setTitle } from "../element.js";
 import { counted, size } from "../format.js";
 import { Grid } from "../grid.js";
@@ -310,7 +310,7 @@ class Folder {
   open(entry) {
     if (entry.isFolder) go(folderAddress(this.bucket, entry.path, this.mode));
     else if (entry.is_delete_marker || needsKey(entry)) this.panel.focus();
-    else window.open(entryUrl(this.bucket, entry, this.mode), "_blank", "noopener");
+    else window.open(rooted(entryUrl(this.bucket, entry, this.mode)), "_blank", "noopener");
   }
 
   /** @param {import("../transfers/picking.js").PickedFile[]} files @param {string} [folder] */

@@ -1,5 +1,6 @@
 /** The form for an OpenID Connect provider. */
 
+import { ROOT } from "../api.js";
 import { fill, h } from "../element.js";
 import { copyField } from "../endpoints.js";
 import { choice, field, textInput } from "../fields.js";
@@ -17,7 +18,7 @@ export function editProvider(provider) {
   const saved = { ...DEFAULTS, ...provider?.settings };
   const redirect = h("div");
   // The console's own address: that is where the provider must send the browser back to.
-  const showRedirect = () => fill(redirect, onLogin.checked && copyField("Redirect URI, to enter at the provider", `${location.origin}/ui/login/${name.value}`));
+  const showRedirect = () => fill(redirect, onLogin.checked && copyField("Redirect URI, to enter at the provider", `${location.origin}${ROOT}/ui/login/${name.value}`));
   const name = textInput({ required: true, maxlength: 32, value: provider?.name ?? "default", oninput: showRedirect });
   const issuer = textInput({ required: true, placeholder: "https://sso.example.com/realms/staff", value: saved.issuer, autofocus: true });
   const client = textInput({ required: true, value: saved.client_id });

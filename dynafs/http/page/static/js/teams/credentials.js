@@ -3,7 +3,7 @@
 import { isExpired, keyUrl, nameOf } from "../access/grants.js";
 import { PolicyEditor } from "../access/policy_editor.js";
 import { ACCOUNT_EXAMPLES } from "../access/policy_examples.js";
-import { beginSession, call, withoutLogin } from "../api.js";
+import { beginSession, call, pathOnNode, withoutLogin } from "../api.js";
 import { fill, h, setTitle } from "../element.js";
 import { breadcrumb, choice, editable, field } from "../fields.js";
 import { icon } from "../icons.js";
@@ -25,7 +25,7 @@ export async function showCredentials({ view, route, session, signal }) {
   if (!key) return;
   const rotation = h("button", { onclick: () => rotate(key, id ? keyUrl(id) : "/v1/session").catch(noteFailure) }, icon("retry"), "New secret");
   const secret = h("section", { class: "stack", "aria-label": "Secret" }, h("header", {}, h("h2", {}, "Secret of ", h("code", {}, key.id)), rotation), id && key.self_service !== undefined && selfService(key));
-  const head = id ? breadcrumb("Keys", "/ui/keys", nameOf(key), location.pathname + location.search) : h("h1", {}, "Credentials");
+  const head = id ? breadcrumb("Keys", "/ui/keys", nameOf(key), pathOnNode(location) + location.search) : h("h1", {}, "Credentials");
   fill(view, h("header", { class: "view-head" }, head), h("div", { class: "view-body sign-on" }, secret, key.self_service !== undefined && accountsSection(key.id, signal)));
 }
 

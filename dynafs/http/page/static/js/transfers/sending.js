@@ -3,7 +3,7 @@
  * survives the restart of a node; fetch() does not report how much of a body was sent, XMLHttpRequest does.
  */
 
-import { ApiError, call, consoleHeader, errorOf, fileUrl, hasStatus } from "../api.js";
+import { ApiError, call, consoleHeader, errorOf, fileUrl, hasStatus, rooted } from "../api.js";
 import { onlyOver } from "../files/unchanged.js";
 import { newRequestKey, withRetries } from "../retries.js";
 import { forget, recall, remember } from "./unfinished.js";
@@ -124,7 +124,7 @@ function put(address, body, signal, onprogress, headers = {}) {
     const request = new XMLHttpRequest();
     const abort = () => request.abort();
     signal.addEventListener("abort", abort);
-    request.open("PUT", address);
+    request.open("PUT", rooted(address));
     for (const [name, value] of Object.entries({ ...consoleHeader(), ...headers })) request.setRequestHeader(name, value);
     request.upload.onprogress = (event) => onprogress(event.loaded);
     request.onloadend = () => {
