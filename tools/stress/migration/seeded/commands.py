@@ -16,6 +16,7 @@ from tools.stress.migration.servers import DYNAFS, NODES_MAX, ROOT, Server, dyna
 SKIP_VARIABLE = "DYNAFS_MINIO_SKIP_REFUSED"
 COMMAND_S_MAX = 600
 POLL_S = 0.01
+_REPORT = "minio-import.txt"
 
 
 class Command:
@@ -80,9 +81,11 @@ class Dynafs:
         """Return the store's --data."""
         return self._volume / pools[0].drives[0] if self.is_in_place else self.work / "store"
 
-    def report(self, pools: Sequence[Pool]) -> str:
+    def report(self) -> str:
         """Return the import's report."""
-        return (self.data(pools) / (STORE if self.is_in_place else "") / "minio-import.txt").read_text()
+        # Another drive has it if the first one was replaced.
+        paths = self._volume.glob(f"*/{STORE}/{_REPORT}") if self.is_in_place else self.work.glob(f"store/{_REPORT}")
+        return max(paths, key=os.path.getmtime).read_text()
 
     def start(self, *words: str, **variables: str) -> Command:
         """Start `dynafs minio WORDS`."""
@@ -98,6 +101,13 @@ class Dynafs:
         addresses = {f"DYNAFS_{name}_LISTEN": f"127.0.0.1:{port}" for name, port in ports.items()}
         target = [] if self.is_in_place else ["--to", str(self.data(pools))]
         return self.start("import", *self._words(pools), *target, **addresses)
+
+    def confirm_new_disk(self, drive: str) -> None:
+        """Do what a store in place asks for after it has lost a drive."""
+        if any(self._volume.glob(f"*/{STORE}")):
+            (store := self._volume / drive / STORE).mkdir()
+            words = [*DYNAFS, "machine", "init-disk", str(store)]
+            subprocess.run(words, env=self._variables, capture_output=True, check=True)
 
     def serving(self, pools: Sequence[Pool]) -> AbstractContextManager[Server]:
         """Run `dynafs minio server` during the block. Raises ServerEnded."""

@@ -13,7 +13,7 @@ from tools.stress.migration.seeded.permissions import DENY, STRANGER, permission
 from tools.stress.migration.seeded.plan import Plan
 from tools.stress.migration.seeded.preparation import Preparation
 from tools.stress.migration.seeded.questions import Answer, Question, answer_to, questions_about
-from tools.stress.migration.seeded.server_steps import DriveFails, DriveStep
+from tools.stress.migration.seeded.server_steps import DriveFails, DriveStep, ReplaceDrive
 from tools.stress.migration.seeded.source import Pool, Programs, Source
 from tools.stress.migration.source import ROOT_PASSWORD, ROOT_USER
 
@@ -145,6 +145,8 @@ class Recording:
                 print(f"{'meanwhile: ' * is_importing()}{step}", file=log, flush=True)
                 self.preparation.runs["steps of MinIO during a run"] += is_importing()
                 step.run(minio)
+                if isinstance(step, ReplaceDrive):
+                    self.preparation.dynafs.confirm_new_disk(step.drive)
                 log.writelines(f"    refused: {one}\n" for one in minio.refusals)
                 minio.refusals.clear()
 

@@ -116,7 +116,7 @@ class Trial:
             self._dynafs.skips_refused = True
             server = self._import_once(stack)
         self._preparation.note_start(server.log.read_text())
-        self._report = parse_report(self._dynafs.report(self._pools))
+        self._report = parse_report(self._dynafs.report())
         self._kinds |= {kind_of(one.text) for one in self._report.refusals}
         if bool(self._report.refusals) != self._dynafs.skips_refused:
             raise Failed(
