@@ -94,6 +94,9 @@ def present_state(found: GivenDirectories) -> ImportState | None:
     """Return the state of the import as this start finds it, None for other stores. Raises StoreRefused, OSError."""
     if (state := read_state(found.imported)) is None or any(map(is_in_use, found.imported)):
         return None
+    if state.inventory and not state.has_served and len(found.imported) < len(found.stores):
+        # The missing disk may have had the only replica of objects that the inventory takes for copied.
+        state = write_state(found.imported, state, inventory="")
     state = found.spread(state)
     imported = found.imported
     # The volume has other paths on its host than in a container.

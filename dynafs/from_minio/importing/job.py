@@ -108,6 +108,8 @@ class ImportJob:
             except ImportRefused:
                 self._kept.state = replace(state, traces=traces_in(state.paths), ignored=UNREADABLE)
                 return False
+        if not state.inventory and self._services.ring.n == 1:  # a lost disk has taken objects along
+            return True
         watch = MinioWatch(state.paths)
         # An earlier command may have lacked the variables of the webhooks.
         return not (state.is_current and watch.is_still()) or (watch.has_volume and bool(self._root.webhooks))

@@ -1,10 +1,13 @@
 """A store in several drives of the real MinIO. Each has a node, whose directory the import touches before it starts."""
 
 import io
+import shutil
 import tarfile
+import time
 from datetime import UTC, datetime
 
 from tests.support.minio_switch import OBJECTS, Switch, admin_of, objects_of, put
+from tools.stress.migration.seeded.preparation import SETTLED_S
 
 EXTRACT = {"snowball-auto-extract": "true"}
 
@@ -46,3 +49,19 @@ def test_stored_origins_leave_every_drive_usable(tmp_path):
     with switch.dynafs() as dynafs:
         assert objects_of(dynafs) == OBJECTS
         assert has_all_disks(dynafs)
+
+
+def test_objects_of_a_replaced_drive_are_copied_again(tmp_path):
+    """The drives share a disk, so the store has one replica, while MinIO's parity still has everything."""
+    switch = Switch(tmp_path, 2, is_in_place=True)
+    objects = {f"docs/{number}": b"%d" % number for number in range(20)}
+    with switch.minio() as minio:
+        put(minio, objects)
+        time.sleep(SETTLED_S)
+        assert switch.run_import()[0] == 0
+    store = switch.drives[1] / ".dynafs"
+    shutil.rmtree(store)
+    store.mkdir()
+    assert switch.command("machine", "init-disk", store)[0] == 0
+    with switch.dynafs() as dynafs:
+        assert objects_of(dynafs) == objects
