@@ -40,4 +40,4 @@ def endpoints_seen_from(settings: Settings, scheme: str, authority: str) -> Endp
     is_guessed = bool(s3_endpoint) and not is_direct and not s3.public_url
     if is_guessed and s3.domains and seen is not None and seen.port is None:
         s3_endpoint = f"{scheme}://{s3.domains[0]}"  # a proxy on the default port tells the APIs apart by name
-    return Endpoints(url, s3_endpoint, S3_REGION, s3.domains, is_guessed, http.has_own_authority)
+    return Endpoints(url, s3_endpoint, s3.region or S3_REGION, s3.domains, is_guessed, http.has_own_authority)

@@ -111,6 +111,8 @@ def test_buckets_without_a_region_have_that_of_the_site(server):
     server.s3.create_bucket(Bucket="placed", CreateBucketConfiguration={"LocationConstraint": "other"})
     regions = [server.s3.get_bucket_location(Bucket=name)["LocationConstraint"] for name in ("photos", "placed")]
     assert regions == ["eu-west-9", "other"]
+    login = urllib3.request("POST", f"{server.console_url}/v1/session", json={"id": USER, "secret": PASSWORD})
+    assert login.json()["endpoints"]["s3_region"] == "eu-west-9"
 
 
 def test_an_origin_with_a_final_slash_matches_no_page_as_in_minio(server):
