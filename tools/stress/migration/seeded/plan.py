@@ -97,7 +97,10 @@ def drawn_plan(seed: int) -> Plan:
     history += [Put(path, Body(9, number), {}) for number, path in enumerate(PROBED)]
     settings = [policies.of_bucket(bucket) for bucket in BUCKETS if rng.random() < 0.7]
     reversals = workload.reversals()
-    earlier = _merged(rng, workload.steps(rng.randint(15, 35)), policies.user_steps(), settings)
+    earlier = workload.steps(rng.randint(15, 35))
+    # The oldest MinIO leaves the members of a disabled group their own policies. dynafs follows the newest.
+    users = [one for one in policies.user_steps() if release == "newest" or one != Admin("group disable source staff")]
+    earlier = _merged(rng, earlier, users, settings)
     earlier = _merged(rng, earlier, *(steps for steps, _ in reversals))
     later = _merged(rng, workload.steps(rng.randint(15, 35)), policies.later_user_steps())
     later = _merged(rng, later, *(steps for _, steps in reversals))
