@@ -65,7 +65,9 @@ class GivenDirectories:
     def spread(self, state: ImportState) -> ImportState:
         """Give the state to the stores that were missing or not yet created when it was written, and return it."""
         folders = [store for store in self.stores if store.name == STORE_FOLDER and store not in self.imported]
-        if lacking := [store for store in folders if self._ask(store.parent, _is_in_service)]:
+        lacking = [store for store in folders if self._ask(store.parent, _is_in_service)]
+        # A disk that has missed the first start may one day be the only one left.
+        if lacking or (state.has_served and any(self._ask(store, _looks_unused) for store in self.imported)):
             with suppress(OSError):  # a machine runs without a failing disk
                 state = begin_state([*self.imported, *lacking], state)
                 self.imported += lacking
@@ -83,6 +85,11 @@ def _holds_store(path: Path) -> bool:
 
 def _is_import(path: Path) -> bool:
     return is_imported(path if was_used(path) else store_in(path))
+
+
+def _looks_unused(store: Path) -> bool:
+    state = read_state([store])
+    return state is not None and not state.has_served
 
 
 def _is_in_service(drive: Path) -> bool:

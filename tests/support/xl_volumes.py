@@ -5,6 +5,7 @@ import json
 import os
 import shutil
 import sys
+from contextlib import suppress
 from uuid import UUID, uuid4
 
 import msgspec
@@ -97,6 +98,7 @@ class XlVolume:
     def remove(self, path, id=None):  # noqa: A002
         """Remove a version; without an id, all that is at or below a path."""
         for place, drive in enumerate(self.drives):
+            _leave_trace(drive)
             left = [one for one in self._versions.get((place, path), ()) if id and one["ID"] != _id_bytes(id)]
             for gone in (one for one in self._versions.get((place, path), ()) if one not in left and "DDir" in one):
                 shutil.rmtree(drive / path / str(UUID(bytes=gone["DDir"])))
@@ -132,6 +134,13 @@ class XlVolume:
     def _write(self, place, path, data):
         (self.drives[place] / path).parent.mkdir(parents=True, exist_ok=True)
         (self.drives[place] / path).write_bytes(data)
+        _leave_trace(self.drives[place])
+
+
+def _leave_trace(drive):
+    """MinIO stages each write and each delete. The time stays old, so that no command waits for an idle MinIO."""
+    with suppress(FileNotFoundError):
+        os.utime(drive / ".minio.sys/tmp", ns=(0, (drive / ".minio.sys/tmp").stat().st_mtime_ns + 1_000_000))
 
 
 def _id_bytes(version_id):

@@ -139,7 +139,7 @@ class ObjectCopier:
         imports = self._services.imports
         wanted = [one for one in versions if not one.obstacle]
         failed: _Failed = []
-        missing = uploads_in(wanted, stored) if self._only_uploads else await self._mend(name, wanted, stored, failed)
+        missing = uploads_in(wanted, stored) if self._only_uploads else await self._mend(name, versions, stored, failed)
         for version in missing:
             if isinstance(added := await self._add(name, version), Version):
                 stored[version.source.id] = added
@@ -150,7 +150,7 @@ class ObjectCopier:
         if self._only_uploads or not stored or (failed and not self._is_skipping):
             return failed
         newest = max(stored.values(), key=attrgetter("number"))
-        if newest.number < versions[-1].origin.number:
+        if newest.number < versions[-1].origin.number and versions[-1].source.id not in stored:
             # Otherwise clients would take an older version for the current one.
             newest = await imports.add(name, Origin(versions[-1].origin.number, ""), MARKER, b"")
             stored[newest.s3_id] = newest
@@ -160,11 +160,14 @@ class ObjectCopier:
         return failed
 
     async def _mend(
-        self, name: FileName, wanted: list[PlannedVersion], stored: dict[str, Version], failed: _Failed
+        self, name: FileName, versions: list[PlannedVersion], stored: dict[str, Version], failed: _Failed
     ) -> list[PlannedVersion]:
         """Amend or remove each stored version, and return those that must then be added."""
         services = self._services
         now_ms = services.clock.wall_ms()
+        wanted = [one for one in versions if not one.obstacle]
+        numbers = {one.source.id: one.origin.number for one in versions if one.obstacle}
+        only_copies = {version_id: one for version_id, one in stored.items() if one.number == numbers.get(version_id)}
         fitting = {one.source.id: one for one in wanted if can_become(stored.get(one.source.id), one, now_ms)}
         newest = max((one.origin.number for one in fitting.values()), default=0)
         missing: list[PlannedVersion] = []
@@ -174,19 +177,23 @@ class ObjectCopier:
             # Versions are added in order, so those after a missing one must go first. No sound copy goes in vain.
             fitting.pop(one.source.id, None)
             had = stored.get(one.source.id)
-            displaces = one.origin.number < newest or (had is not None and had.etag == one.draft.etag)
-            if displaces and (reason := await asyncio.to_thread(_why_unreadable, one.source)):
+            same = {one.source.id: had} if had is not None and had.etag == one.draft.etag else {}
+            if (same or one.origin.number < newest) and (reason := await asyncio.to_thread(why_unreadable, one.source)):
                 failed.append((one.source, reason))
+                only_copies |= same
             else:
                 missing.append(one)
         if failed and not self._is_skipping:
             return []
+        if any(one.origin.number < kept.number for one in missing for kept in only_copies.values()):
+            failed += [(one.source, "a version that only the store can read is in its way") for one in missing]
+            return []
         for version_id, version in list(stored.items()):
-            if version_id not in fitting:
+            if version_id in fitting:
+                for amendment in amendments(version, fitting[version_id].draft):
+                    stored[version_id] = await services.gateway.change(name, amendment)
+            elif version_id not in only_copies:
                 await services.imports.remove(name, stored.pop(version_id))
-                continue
-            for amendment in amendments(version, fitting[version_id].draft):
-                stored[version_id] = await services.gateway.change(name, amendment)
         return missing
 
     def _has_changed(self, name: FileName, sources: list[StoredVersion]) -> bool:
@@ -241,7 +248,7 @@ def _outcome(name: FileName, versions: list[PlannedVersion], stored: Stored, *, 
     return Outcome(facts, notes=notes, stored=stored_digest(name, stored.values()))
 
 
-def _why_unreadable(source: StoredVersion) -> str:
+def why_unreadable(source: StoredVersion) -> str:
     """Return an empty string if a version can be read."""
     try:
         if not source.is_marker:

@@ -11,7 +11,7 @@ import sqlite3
 import threading
 import time
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import islice
 from pathlib import Path
@@ -71,6 +71,7 @@ UPDATE folders SET outcome = :outcome, facts = :facts, stored = :stored, may_exi
 WHERE path = :path
 """
 _KEPT = "the store keeps what an earlier run has imported"
+_LOST = "it has gone, although MinIO has not run since the last pass, so the store keeps it"
 _decode_tally = msgspec.msgpack.Decoder(Tally).decode
 
 
@@ -161,8 +162,12 @@ class Inventory:
         for rows in self._pages(_NEXT_STORED):
             yield from ((_name_of(key), stored, bool(is_pending)) for _, key, stored, is_pending in rows)
 
-    def changes(self, survey: Survey) -> Iterator[list[Change]]:
-        """Make a pass, and yield the changes in batches, which may be empty. Objects that are gone come last."""
+    def changes(self, survey: Survey, is_minio_idle: Callable[[], bool] = bool) -> Iterator[list[Change]]:
+        """Make a pass, and yield the changes in batches, which may be empty. Objects that are gone come last.
+
+        is_minio_idle: whether MinIO cannot have deleted anything since the last pass.
+        """
+        self._is_minio_idle = is_minio_idle
         self._survey = survey
         self._contexts = {name: _context_of(survey, name) for name in survey.folders}
         self._unlisted: set[str] = set()
@@ -265,6 +270,8 @@ class Inventory:
         tally = Tally()
         findings = [self._survey.judge(one, visit.path.partition("/")[0], tally) for one in visit.found]
         planned = next((one for one in findings if isinstance(one, PlannedObject)), None)
+        if may_exist and not (planned or tally.has_refusal) and self._is_minio_idle():
+            self._survey.judge(Entry(visit.path, obstacle=_LOST), visit.path.partition("/")[0], tally)
         is_refused = tally.has_refusal
         stamp = b"" if is_refused else self._in_context(visit.path, visit.stamp)
         plan = b"" if is_refused else self._in_context(visit.path, tally.term)

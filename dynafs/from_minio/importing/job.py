@@ -2,7 +2,7 @@
 
 import asyncio
 import os
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import islice
@@ -14,17 +14,18 @@ from dynafs.errors import DynafsError
 from dynafs.errors.counts import counted
 from dynafs.errors.messages import message_of
 from dynafs.from_minio.importing.changes import ChangeCheck
-from dynafs.from_minio.importing.client_changes import has_client_changed, settings_digest
-from dynafs.from_minio.importing.copying import NeedsFreshImport, patiently
+from dynafs.from_minio.importing.client_changes import has_client_changed, settings_digest, stored_names
+from dynafs.from_minio.importing.copying import NeedsFreshImport, patiently, why_unreadable
 from dynafs.from_minio.importing.inventory import Inventory
 from dynafs.from_minio.importing.one_pass import Pass
-from dynafs.from_minio.importing.report import ImportRefused, Report
+from dynafs.from_minio.importing.report import ImportRefused, Report, printable
 from dynafs.from_minio.importing.room import full_disk_refusal
 from dynafs.from_minio.importing.running_minio import MinioWatch
 from dynafs.from_minio.importing.server_plan import Root
 from dynafs.from_minio.importing.source import IGNORE_VARIABLE, UNREADABLE, open_source
 from dynafs.from_minio.importing.state import ImportState, KeptState, read_state, traces_in
-from dynafs.from_minio.importing.survey import Survey
+from dynafs.from_minio.importing.survey import Finding, PlannedObject, Survey
+from dynafs.from_minio.volume import Entry
 from dynafs.local.observe.events import get_logger
 from dynafs.local.observe.supervision import cancel_and_wait
 from dynafs.local.storage.os_errors import FULL_ERRNOS
@@ -141,7 +142,12 @@ class ImportJob:
             raise ImportRefused(f"the import must begin afresh: {need.message}", [way_on, "No client has used it."])
         report = Report()
         survey = await asyncio.to_thread(lambda: Survey(open_source(stores, state), self._root, report))
-        await self._walk(survey, survey.findings())
+        unreadable: set[str] = set()
+        await self._walk(survey, map(partial(_note_if_unreadable, unreadable), survey.findings()))
+        if unreadable and (name := await patiently(partial(_first_stored, self._services, unreadable))):
+            way_on = f"Move {' '.join(map(str, stores))} away, and start again; `dynafs storage export` gets it out."
+            why = f"The store may have the only sound copy of {printable(name)}."
+            raise ImportRefused(f"the import must begin afresh: {need.message}", [why, way_on])
         report.check("`dynafs minio import DRIVE --dry-run`")
         log.warning("import.afresh", reason=f"the import begins afresh: {need.message}")
         await self._kept.save(is_discarding=True)
@@ -203,6 +209,22 @@ class ImportJob:
         is_ready = self._kept.state.is_ready
         ended = {"phase": "complete", "is_untouched": False} if is_ready else {}
         await self._kept.save(passed_ms=self._services.clock.wall_ms(), **ended)
+
+
+def _note_if_unreadable(paths: set[str], found: Finding) -> None:
+    """Add the path of an object or a folder that a fresh import could not read with all its contents."""
+    if isinstance(found, PlannedObject) and any(one.obstacle or why_unreadable(one.source) for one in found.versions):
+        paths.add(found.entry.path)
+    elif isinstance(found, Entry) and found.obstacle:
+        paths.add(found.path)
+
+
+async def _first_stored(services: Services, paths: Collection[str]) -> str:
+    """Return an object that the store has at or below one of some paths; an empty string if there is none."""
+    async for name in (str(one) async for one in stored_names(services)):
+        if name in paths or any(name[:end] in paths for end, letter in enumerate(name) if letter == "/"):
+            return name
+    return ""
 
 
 def _is_worth_a_pass(watch: MinioWatch) -> bool:

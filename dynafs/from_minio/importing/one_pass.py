@@ -79,11 +79,13 @@ class Pass:
             summary = survey.summary
             skipped = f"{counted(report.refused_count, 'item')} skipped"
             report.say(f"{'complete' if is_complete else 'prepared'}: the volume has {summary}; {skipped}")
+        buckets = digests if new_buckets is None else self._kept.state.buckets
+        await self._kept.save(followed_s=self._watch.last_write_s, buckets=buckets)
         if is_complete:
             await self._kept.save(
                 is_ready=True,
                 traces=self._watch.traces,
-                buckets=digests if new_buckets is None else self._kept.state.buckets | digests,
+                buckets=buckets | digests,
                 store_settings=store_settings,
                 fingerprint=survey.fingerprint.text,
                 server=survey.server.record,
@@ -165,7 +167,7 @@ class Pass:
             self._services, survey.volume, self._progress, is_skipping=is_skipping, only_uploads=only_uploads
         )
         queue = asyncio.Queue[Change | None](COPIES_AT_ONCE)
-        batches = inventory.changes(survey)
+        batches = inventory.changes(survey, lambda: not only_uploads and self._kept.state.is_minio_idle())
 
         async def work() -> None:
             while (change := await queue.get()) is not None:

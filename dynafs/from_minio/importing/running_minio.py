@@ -26,6 +26,7 @@ class MinioWatch:
         self._drives = drives
         self.traces = traces_in(drives)
         self.has_volume = bool(self.traces)
+        self.last_write_s = max(map(last_write_s, drives), default=0)
 
     def has_written(self) -> bool:
         """Return whether something has written to the drives."""

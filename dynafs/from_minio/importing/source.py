@@ -23,6 +23,8 @@ from dynafs.local.storage.directory import KEY_FILE
 IGNORE_VARIABLE = "DYNAFS_MINIO_IGNORE_CHANGES"
 #: Its value for a volume that cannot be compared with the imported one.
 UNREADABLE = "unreadable"
+#: The drive with MinIO's last write may have failed since, and the others have got theirs a little earlier.
+BACKUP_AGE_S_MIN = 60.0
 
 
 def source_of(volume: Volume) -> Source:
@@ -71,6 +73,12 @@ def _objections(volume: Volume, stores: Sequence[Path], state: ImportState) -> I
     if len(volume.layout.sets) < source.set_count and not volume.listed_pools():
         yield "the drives of an erasure set are missing"
     yield from _lost_folders(volume, list(state.buckets))
+    if state.is_minio_idle(BACKUP_AGE_S_MIN):
+        yield "MinIO's last write is older than at the last pass, as in a backup"
+    if not state.has_served and state.is_minio_idle():
+        digests = settings_digests(volume)
+        for name in (name for name, digest in state.buckets.items() if digest and digests.get(name) != digest):
+            yield f"bucket {name} has lost its settings, although MinIO has not run since the last pass"
 
 
 def _objections_after_1_1_0(volume: Volume, stores: Sequence[Path], state: ImportState) -> Iterator[str]:

@@ -12,7 +12,7 @@ from dynafs.config.imported_store import STATE_FILE
 from dynafs.config.obstacles import reason_of
 from dynafs.errors import StoreRefused
 from dynafs.from_minio.importing.server_plan import ServerRecord
-from dynafs.from_minio.volume.volume import traces_of_use
+from dynafs.from_minio.volume.volume import last_write_s, traces_of_use
 from dynafs.local.storage.directory import make_durably, write_durably
 
 #: The `importer` of the imports that this release begins.
@@ -40,6 +40,7 @@ class ImportState(msgspec.Struct, frozen=True, kw_only=True):
     is_in_place: whether the store is in those drives.
     folders: those that the drives had at the import. They make no buckets.
     source: the volume that the last pass has read; None before the first, and for importer 1.
+    followed_s: the time of MinIO's last write before the last finished pass; 0 if that is unknown.
     buckets: a digest of MinIO's settings for each imported bucket.
     inventory: the node whose inventory describes the store.
     store_settings: a digest of the store's settings and users as the import has left them.
@@ -66,6 +67,7 @@ class ImportState(msgspec.Struct, frozen=True, kw_only=True):
     is_in_place: bool = False
     folders: list[str] = []
     source: Source | None = None
+    followed_s: float = 0
     buckets: dict[str, str] = {}
     inventory: str = ""
     store_settings: str = ""
@@ -95,6 +97,10 @@ class ImportState(msgspec.Struct, frozen=True, kw_only=True):
     def is_current(self) -> bool:
         """Whether the import is complete, and the drives that are in sight show no later use."""
         return (self.is_ready or self.has_served) and set(traces_in(self.paths)).issubset(self.traces)
+
+    def is_minio_idle(self, margin_s: float = 0) -> bool:
+        """Return whether MinIO's last write is known, and precedes the last finished pass by at least a margin."""
+        return 0 < max(map(last_write_s, self.paths), default=0) <= self.followed_s - margin_s
 
     @property
     def needs_audit(self) -> bool:

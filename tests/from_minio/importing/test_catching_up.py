@@ -203,7 +203,7 @@ async def test_replaced_built_in_policy_is_restored(store, volume):
     assert '"s3:*"' in (await store.services.provisioner.export()).policies["readwrite"].policy
 
 
-async def test_refused_version_stays_in_the_store_unless_it_is_skipped(store, volume, monkeypatch):
+async def test_refused_version_stays_in_the_store_until_it_is_replaced(store, volume, monkeypatch):
     await store.catch_up(volume)
     volume.put("plain/a", b"first", system=ENCRYPTED)
     with pytest.raises(ImportRefused):
@@ -211,10 +211,13 @@ async def test_refused_version_stays_in_the_store_unless_it_is_skipped(store, vo
     assert await store.read("plain/a") == b"first"
     monkeypatch.setenv(SKIP_VARIABLE, "true")
     await store.catch_up(volume)
+    assert await store.read("plain/a") == b"first"
+    volume.put("plain/a", b"second", system=ENCRYPTED, time_s=LATER_S)
+    await store.catch_up(volume)
     assert await store.read("plain/a") is None
 
 
-async def test_sound_copy_is_not_given_up_for_a_damaged_one(store, volume):
+async def test_sound_copy_is_not_given_up_for_a_damaged_one(store, volume, monkeypatch):
     await store.catch_up(volume)
     volume.put("plain/a", b"first", headers={"X-Amz-Meta-Copied": "onto itself"})
     damage(volume, "vault/doc")
@@ -222,6 +225,8 @@ async def test_sound_copy_is_not_given_up_for_a_damaged_one(store, volume):
     volume.put("vault/doc", b"early", id=C, time_s=TIME_S - 2)
     with pytest.raises(ImportRefused, match="2 items"):
         await store.catch_up(volume)
+    monkeypatch.setenv(SKIP_VARIABLE, "true")
+    await store.catch_up(volume)
     assert [await store.read(path) for path in ("plain/a", "vault/doc")] == [b"first", b"first"]
 
 

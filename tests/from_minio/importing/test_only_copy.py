@@ -1,0 +1,122 @@
+"""A store that has not served keeps what the volume has lost, unless MinIO has deleted it."""
+
+import os
+import shutil
+from contextlib import suppress
+
+import pytest
+
+from dynafs.core.files import FileName
+from dynafs.errors import NotFound
+from dynafs.from_minio.importing.job import ImportJob
+from dynafs.from_minio.importing.report import SKIP_VARIABLE
+from dynafs.from_minio.importing.server_plan import Root
+from dynafs.from_minio.importing.source import IGNORE_VARIABLE, UNREADABLE
+from dynafs.from_minio.importing.state import IMPORTER, ImportState, begin_state, read_state
+from dynafs.launch.imported import GivenDirectories, present_state
+from tests.support.imported_stores import store
+from tests.support.xl_volumes import LOCKING, TIME_S, VERSIONING, A, B, XlVolume
+
+__all__ = ["store"]
+LOCKED = {"x-amz-object-lock-mode": "COMPLIANCE", "x-amz-object-lock-retain-until-date": "2099-01-01T00:00:00Z"}
+
+
+def pass_time(volume, time_s=3600):
+    staging = volume.drives[0] / ".minio.sys/tmp"
+    os.utime(staging, (0, staging.stat().st_mtime + time_s))
+
+
+async def run_import(store):
+    store.change_state(refusal=[])
+    return await ImportJob(store.services, [store.folder], store.state, Root(), is_only=True).run()
+
+
+async def has(store, path):
+    with suppress(NotFound):
+        return (await store.services.gateway.newest(FileName(*path.split("/")))).is_file
+    return False
+
+
+@pytest.fixture
+async def volume(store, tmp_path):
+    """A volume whose import is complete."""
+    volume = XlVolume(tmp_path / "minio", size=1, parity=0)
+    volume.make_bucket("docs")
+    volume.make_bucket("vault", VersioningConfigXML=VERSIONING, ObjectLockConfigXML=LOCKING)
+    volume.put("docs/a", b"first")
+    volume.put("vault/locked", b"locked", id=A, headers=LOCKED)
+    volume.put("vault/free", b"free", id=B)
+    begin_state([store.folder], ImportState(phase="importing", importer=IMPORTER, drives=[str(volume.drives[0])]))
+    assert await run_import(store)
+    return volume
+
+
+def delete_folder(drive):
+    shutil.rmtree(drive / "docs/a")
+
+
+def delete_files(drive):
+    (drive / "docs/a/xl.meta").unlink()
+    os.utime(drive / "docs")
+
+
+@pytest.mark.parametrize("delete", [delete_folder, delete_files])
+async def test_object_that_was_deleted_by_hand_stays_until_minio_has_run(store, volume, monkeypatch, delete):
+    delete(volume.drives[0])
+    for _ in range(2):
+        assert not await run_import(store)
+        assert "docs/a: it has gone, although MinIO has not run" in store.state.refusal[1]
+    monkeypatch.setenv(SKIP_VARIABLE, "true")
+    assert await run_import(store)
+    assert await has(store, "docs/a")
+    pass_time(volume)
+    assert await run_import(store)
+    assert not await has(store, "docs/a")
+
+
+@pytest.mark.parametrize("paths", [["docs", ".minio.sys/buckets/docs"], [".minio.sys/buckets/vault", "vault/locked"]])
+async def test_bucket_that_was_deleted_by_hand_stays(store, volume, monkeypatch, paths):
+    for path in paths:
+        shutil.rmtree(volume.drives[0] / path)
+    monkeypatch.setenv(SKIP_VARIABLE, "true")
+    assert not await run_import(store)
+    assert "although MinIO has not run" in store.state.refusal[0]
+    monkeypatch.setenv(IGNORE_VARIABLE, UNREADABLE)
+    assert await store.run_job()
+    assert [await has(store, path) for path in ("docs/a", "vault/free")] == [True, True]
+
+
+async def test_older_backup_is_not_followed(store, volume, tmp_path):
+    drive = volume.drives[0]
+    shutil.copytree(drive, tmp_path / "backup")
+    pass_time(volume)
+    volume.put("docs/a", b"second", time_s=TIME_S + 1)
+    assert await run_import(store)
+    shutil.rmtree(drive)
+    shutil.copytree(tmp_path / "backup", drive)
+    assert not await run_import(store)
+    assert "older" in store.state.refusal[0]
+    assert (await store.services.gateway.newest(FileName("docs", "a"))).size_bytes == len(b"second")
+
+
+@pytest.mark.parametrize("file", ["xl.meta", "*/part.1"])
+@pytest.mark.parametrize(("is_imported", "is_skipping"), [(False, True), (True, True), (True, False)])
+async def test_fresh_import_gives_up_no_sound_copy(store, volume, monkeypatch, is_skipping, file, is_imported):
+    monkeypatch.setenv(SKIP_VARIABLE, str(is_skipping))
+    volume.put("docs/new", b"later")
+    for path in volume.drives[0].glob(f"docs/{'a' if is_imported else 'new'}/{file}"):
+        path.write_bytes(bytes(path.stat().st_size))
+    await run_import(store)
+    volume.remove("vault/locked")
+    await run_import(store)
+    assert store.state.is_discarding != is_imported
+    assert ("the only sound copy of docs/a" in " ".join(store.state.refusal)) == is_imported
+
+
+def test_disk_that_has_missed_the_first_start_learns_of_it_when_it_is_back(tmp_path):
+    """It may be the last one that is left, and a pass would then delete what clients have stored."""
+    stores = [tmp_path / "away", tmp_path / "there"]
+    begin_state(stores[:1], ImportState(phase="importing"))
+    begin_state(stores[1:], ImportState(phase="complete"))
+    present_state(GivenDirectories(stores))
+    assert read_state(stores[:1]).has_served
