@@ -6,7 +6,7 @@ from pathlib import Path
 
 from dynafs.config.endpoint import MANAGED_FOLDER
 from dynafs.config.imported_store import STATE_FILE
-from dynafs.config.path_checks import is_dir
+from dynafs.config.path_checks import is_dir, is_symlink
 from dynafs.from_minio.importing.source import open_source
 from dynafs.from_minio.importing.state import IMPORTER, ImportState, write_state
 from dynafs.from_minio.volume.model import LOST_AND_FOUND
@@ -35,7 +35,7 @@ def _empty(store: Path) -> None:
     paths = {*managed.path.iterdir(), *(path for path in store.iterdir() if is_ours(path.name))}
     # Without its identity, a start would take the remaining files for somebody else's.
     for path in sorted(paths - {store / name for name in kept}, key=lambda path: path.name == IDENTITY_FILE):
-        if is_dir(path) and not path.is_symlink():
+        if is_dir(path) and not is_symlink(path):
             shutil.rmtree(path)
         else:
             path.unlink()

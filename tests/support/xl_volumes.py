@@ -50,7 +50,7 @@ class XlVolume:
     def __init__(self, folder, size=4, parity=2, name="d"):
         self.drives = [folder / f"{name}{place}" for place in range(size)]
         self.parity = parity
-        self._versions = {}
+        self.versions = {}
         ids = [f"{name}-{place}" for place in range(size)]
         for drive, own in zip(self.drives, ids, strict=True):
             (drive / ".minio.sys/tmp").mkdir(parents=True)
@@ -87,28 +87,28 @@ class XlVolume:
             version |= self._coding(parts) | {"MetaUsr": {"etag": etag, **(headers or {})}} | fields
         for place in range(len(self.drives)) if on is None else on:
             for number, part in enumerate(parts, 1):
-                self._write(place, f"{path}/{UUID(bytes=version['DDir'])}/part.{number}", self._shard(part, place))
-            earlier = self._versions.get((place, path), ())
+                self.write(place, f"{path}/{UUID(bytes=version['DDir'])}/part.{number}", self._shard(part, place))
+            earlier = self.versions.get((place, path), ())
             others = [one for one in earlier if one["ID"] != version["ID"]]
             for replaced in (one for one in earlier if one not in others and "DDir" in one):
                 shutil.rmtree(self.drives[place] / path / str(UUID(bytes=replaced["DDir"])), ignore_errors=True)
-            self._versions[place, path] = sorted([version, *others], key=lambda one: -one["MTime"])
-            self._write(place, f"{path}/xl.meta", _container(self._versions[place, path]))
+            self.versions[place, path] = sorted([version, *others], key=lambda one: -one["MTime"])
+            self.write(place, f"{path}/xl.meta", _container(self.versions[place, path]))
 
     def remove(self, path, id=None):  # noqa: A002
         """Remove a version; without an id, all that is at or below a path."""
         for place, drive in enumerate(self.drives):
             _leave_trace(drive)
-            left = [one for one in self._versions.get((place, path), ()) if id and one["ID"] != _id_bytes(id)]
-            for gone in (one for one in self._versions.get((place, path), ()) if one not in left and "DDir" in one):
+            left = [one for one in self.versions.get((place, path), ()) if id and one["ID"] != _id_bytes(id)]
+            for gone in (one for one in self.versions.get((place, path), ()) if one not in left and "DDir" in one):
                 shutil.rmtree(drive / path / str(UUID(bytes=gone["DDir"])))
             if left:
-                self._versions[place, path] = left
-                self._write(place, f"{path}/xl.meta", _container(left))
+                self.versions[place, path] = left
+                self.write(place, f"{path}/xl.meta", _container(left))
                 continue
             shutil.rmtree(drive / path, ignore_errors=True)
-            for key in [key for key in self._versions if key[0] == place and f"{key[1]}/".startswith(f"{path}/")]:
-                del self._versions[key]
+            for key in [key for key in self.versions if key[0] == place and f"{key[1]}/".startswith(f"{path}/")]:
+                del self.versions[key]
 
     def _coding(self, parts):
         sizes = [len(part) for part in parts]
@@ -131,7 +131,7 @@ class XlVolume:
         shard = shard_from(data, place)
         return highway_hash(shard) + shard
 
-    def _write(self, place, path, data):
+    def write(self, place, path, data):
         (self.drives[place] / path).parent.mkdir(parents=True, exist_ok=True)
         (self.drives[place] / path).write_bytes(data)
         _leave_trace(self.drives[place])

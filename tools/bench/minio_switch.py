@@ -99,7 +99,7 @@ def _prepare(work: Path, drive: Path, sizes: Mapping[str, int]) -> dict[str, byt
 def _start(work: Path, drive: Path, changed: Mapping[str, bytes | None], disk: Disk | None, **variables: str) -> Start:
     before = disk and disk.work
     began_s = time.monotonic()
-    with dynafs_on(work, str(drive), **variables) as dynafs:
+    with dynafs_on(work, str(drive), is_awaited=True, **variables) as dynafs:
         away_s = time.monotonic() - began_s
         start = Start(away_s, peak_mib(dynafs), disk.work.since(before) if disk and before else None, _cpu_s(dynafs))
         if disk:

@@ -19,7 +19,7 @@ PUBLIC = {
     "node": "name data_dir listen advertise zone machine disk",
     "cluster": "id secret_file secret_previous_file members seeds",
     "http": "listen shared_listen advertise tls_certificate tls_key tls_names token_file allowed_hosts trusted_proxies",
-    "s3": "listen domains allowed_origins shared_listen public_url",
+    "s3": "listen domains allowed_origins shared_listen public_url region",
     "storage": "index_dir",
     "audit": "path read_buckets",
     "outbound": "proxy no_proxy proxy_secret_file",

@@ -88,7 +88,7 @@ class Site:
         """Remove an object, and leave those inside it."""
         for place in range(len(self.volume.drives)) if on is None else on:
             folder = self.volume.drives[place] / path
-            for version in self.volume._versions.pop((place, path), ()):
+            for version in self.volume.versions.pop((place, path), ()):
                 shutil.rmtree(folder / str(UUID(bytes=version.get("DDir", bytes(16)))), ignore_errors=True)
             (folder / "xl.meta").unlink(missing_ok=True)
             if folder.is_dir() and not any(folder.iterdir()):
@@ -154,7 +154,7 @@ def change_something(site, draw, time_s):
         case "delete":
             site.delete(path, on)
         case "stray":
-            site.volume._write(0, f"{path}/" + draw.choice(["note\udcff", f"{UUID(int=9)}/part.1"]), b"")
+            site.volume.write(0, f"{path}/" + draw.choice(["note\udcff", f"{UUID(int=9)}/part.1"]), b"")
         case "tidy":
             for stray in list(site.volume.drives[0].glob(f"{bucket}/**/note*")):
                 stray.unlink()
@@ -205,7 +205,7 @@ def test_a_rewrite_in_place_is_noticed_although_size_and_times_are_the_same(site
     for place, drive in enumerate(site.volume.drives):
         meta = drive / "plain/one/xl.meta"
         before, folder_before = meta.stat(), meta.parent.stat()
-        versions = site.volume._versions[place, "plain/one"]
+        versions = site.volume.versions[place, "plain/one"]
         versions[0]["MetaUsr"]["X-Amz-Tagging"] = "k=2"
         meta.write_bytes(_container(versions))
         os.utime(meta, ns=(before.st_atime_ns, before.st_mtime_ns))

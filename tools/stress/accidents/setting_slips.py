@@ -20,7 +20,7 @@ OTHER_SETTINGS = (
     "node.listen", "node.advertise", "cluster.seeds", "http.listen", "http.shared_listen", "http.advertise",
     "http.tls_names", "http.allowed_hosts", "http.trusted_proxies", "s3.listen", "s3.shared_listen", "s3.domains",
     "s3.allowed_origins", "s3.public_url", "outbound.proxy", "outbound.no_proxy", "website.listen", "website.domains",
-    "website.public_url", "audit.read_buckets",
+    "website.public_url", "audit.read_buckets", "s3.region",
 )  # fmt: skip
 #: {setting or option: the role of the disks that it names}
 DISK_ROLES = {"node.data_dir": DATA, "--data": DATA, "storage.index_dir": SSD}

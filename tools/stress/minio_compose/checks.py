@@ -163,7 +163,10 @@ _FILES: Mapping[str, Callable[[Engine], None]] = {
     "swap-bitnami": partial(check_swap, user="1001", path="/bitnami/minio/data"),
     "move": check_move,
 }
-_INPUTS = {**{name: partial(check_input, name) for name in INPUTS}, "no-key": check_no_key}
+_INPUTS: dict[str, Callable[[Engine], None]] = {
+    **{name: partial(check_input, name) for name in INPUTS},
+    "no-key": check_no_key,
+}
 _SWITCH = {"preparation": check_preparation, "rolling": check_rolling, "late-upload": check_late_upload}
 CHECKS: Mapping[str, Callable[[Engine], None]] = {"licence": check_licence, **_FILES, **_INPUTS, **_SWITCH}
 #: {a name for several checks: these}

@@ -48,7 +48,7 @@ class Switch:
 
     def start_script(self, host: str, script: str) -> str:
         """Start a script with MinIO's own client, which does not retry."""
-        return self.group.start_script(self.engine.real_image, _ALIAS + script, HOST=host, **ROOT_KEY)
+        return self.group.start_script(self.engine.real_image, _ALIAS + script, options=(), HOST=host, **ROOT_KEY)
 
     def run(self, host: str, script: str) -> str:
         """Return the output of a script."""
@@ -114,7 +114,7 @@ def check_rolling(engine: Engine) -> None:
         uploader = switch.start_uploader()
         group.wait_until_healthy(switch.start_dynafs())
         script = switch.start_script("new", "mc mb --ignore-existing store/app")
-        ours = group.start_script(engine.image, _ALIAS + "mc ls store/app/large", HOST="new", **ROOT_KEY)
+        ours = group.start_script(engine.image, _ALIAS + "mc ls store/app/large", options=(), HOST="new", **ROOT_KEY)
         group.wait_until("our mc says why it waits", lambda: "waiting" in group.log(ours))
         switch.wait_for_uploads(uploader, 200)
         switch.check("dynafs is healthy, and holds a start script", engine.state(script)["Running"])

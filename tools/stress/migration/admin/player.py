@@ -12,7 +12,7 @@ from typing import NamedTuple
 from botocore.exceptions import ClientError
 from botocore.session import Session
 from minio import MinioAdmin
-from minio.credentials import StaticProvider
+from minio.credentials.providers import StaticProvider
 from minio.error import MinioAdminException
 from urllib3 import PoolManager
 
