@@ -70,7 +70,8 @@ def served(switch):
 
 def try_to_catch_up(switch):
     """Either command may refuse, but neither may serve a store that lacks something."""
-    backdate_last_writes(switch.work)
+    if switch.data not in switch.drives:  # only a store elsewhere waits for an idle MinIO
+        backdate_last_writes(switch.work)
     code, text = switch.run_import()
     assert code in (0, 2), text
     assert "Traceback" not in text
@@ -110,6 +111,14 @@ def test_accident_to_the_volume_deletes_nothing(tmp_path, store, accident, drive
 def test_emptied_volume_deletes_nothing_in_a_store_that_has_served(tmp_path, emptying):
     switch = served(Switch(tmp_path, is_in_place=True))
     emptying(switch)
+    try_to_catch_up(switch)
+    assert exported(switch) == OBJECTS
+
+
+def test_buckets_emptied_by_hand_after_minios_last_write_delete_nothing_before_the_first_start(tmp_path):
+    switch = prepared(Switch(tmp_path, is_in_place=True))
+    assert switch.run_import()[0] == 0
+    empty_buckets_by_hand(switch)
     try_to_catch_up(switch)
     assert exported(switch) == OBJECTS
 
