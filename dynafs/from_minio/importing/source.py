@@ -5,7 +5,8 @@ that was imported, and whole.
 """
 
 import os
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -29,7 +30,13 @@ BACKUP_AGE_S_MIN = 60.0
 
 def source_of(volume: Volume) -> Source:
     """Return what the state keeps of a volume."""
-    return Source(volume.layout.deployment, len(volume.layout.sets), list(volume.gaps()))
+    return Source(volume.layout.deployment, len(volume.layout.sets), list(volume.gaps()), _spread_of(volume))
+
+
+def _spread_of(volume: Volume) -> Counter[str]:
+    sets = (set[str]().union(*map(bucket_folders, filter(None, drives))) for drives in volume.layout.sets)
+    buckets = set(volume.buckets())
+    return Counter(name for folders in sets for name in folders & buckets)
 
 
 def settings_digests(volume: Volume) -> dict[str, str]:
@@ -72,7 +79,7 @@ def _objections(volume: Volume, stores: Sequence[Path], state: ImportState) -> I
     # Where MinIO lists its pools, the gaps tell a missing one from a drained one.
     if len(volume.layout.sets) < source.set_count and not volume.listed_pools():
         yield "the drives of an erasure set are missing"
-    yield from _lost_folders(volume, list(state.buckets))
+    yield from _lost_folders(volume, {name: source.spread.get(name, 1) for name in state.buckets})
     if state.is_minio_idle(BACKUP_AGE_S_MIN):
         yield "MinIO's last write is older than at the last pass, as in a backup"
     if not state.has_served and state.is_minio_idle():
@@ -88,15 +95,13 @@ def _objections_after_1_1_0(volume: Volume, stores: Sequence[Path], state: Impor
     if not (is_older and (state.is_in_place or set(state.folders).issubset(volume.folders()))):
         yield "it may not be the one whose import release 1.1.0 has begun"
     yield from volume.gaps()
-    yield from _lost_folders(volume, state.folders)
+    yield from _lost_folders(volume, dict.fromkeys(state.folders, len(volume.layout.sets)))
 
 
-def _lost_folders(volume: Volume, names: Sequence[str]) -> Iterator[str]:
+def _lost_folders(volume: Volume, spread: Mapping[str, int]) -> Iterator[str]:
     """MinIO deletes a bucket together with its settings."""
-    present = set(volume.buckets())
-    for drives in volume.layout.sets:
-        present &= set().union(*(bucket_folders(drive) for drive in drives if drive is not None))
-    for name in (one for one in names if one not in present):
+    present = _spread_of(volume)
+    for name in (one for one, count in spread.items() if present[one] < min(count, len(volume.layout.sets))):
         settings = f"{SYSTEM}/buckets/{name}"
         if volume.layout.name == FS:
             is_known = any(os.path.lexists(drive / settings) for drive in volume.layout.sets[0] if drive is not None)

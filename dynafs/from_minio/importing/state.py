@@ -20,11 +20,16 @@ IMPORTER = 2
 
 
 class Source(msgspec.Struct, frozen=True):
-    """What tells a volume from another one, and from a part of itself. gaps: those that the operator has skipped."""
+    """What tells a volume from another one, and from a part of itself.
+
+    gaps: those that the operator has skipped.
+    spread: how many erasure sets have the folder of each bucket. MinIO does not give them to a new pool at once.
+    """
 
     deployment: str
     set_count: int
     gaps: list[str]
+    spread: dict[str, int] = {}
 
 
 class ImportState(msgspec.Struct, frozen=True, kw_only=True):

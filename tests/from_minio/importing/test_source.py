@@ -61,6 +61,16 @@ def test_only_a_whole_volume_is_followed(state, tmp_path, patterns, words):
     assert (bool(found), words in found) == (bool(words), True), found
 
 
+def test_new_pool_need_not_have_the_folders_of_the_buckets(state, tmp_path):
+    grown = replace(state, drives=[*state.drives, *map(str, XlVolume(tmp_path, name="f").drives)])
+    assert objection(grown, tmp_path) == ""
+    grown = replace(grown, source=source_of(Volume(grown.paths)))
+    assert objection(grown, tmp_path) == ""
+    for path in tmp_path.glob("e?/docs"):
+        path.rmdir()
+    assert "the folder of bucket docs is missing" in objection(grown, tmp_path)
+
+
 def test_another_deployment_and_a_removal_are_not_followed(state, tmp_path):
     assert "removal" in objection(replace(state, is_removing=True), tmp_path)
     for file in tmp_path.glob("*/.minio.sys/format.json"):
