@@ -36,7 +36,7 @@ async def preflight(client: DynafsClient, members: list[MemberStatus] | None = N
         raise RestartRefused(
             [
                 f"the nodes run dynafs {release}, whose wire version 2 no later release speaks",
-                "stop all nodes, then start them with the new version: see dynafs/docs/reference/upgrade-notes.md",
+                "stop all nodes, then start them with the new version: see dynafs/docs/older-upgrade-notes.md",
             ]
         )
     checks: list[RestartCheck] = []

@@ -15,7 +15,8 @@ FOR_USERS = [
     path for path in sorted(DOCS.rglob("*.md"))
     if path.parent.name not in ("internals", "decisions") and str(path.relative_to(ROOT)) not in PAGES
 ]  # fmt: skip
-GUIDES = [path for path in FOR_USERS if path.parent.name != "reference" and path.name != "upgrade-notes.md"]
+UPGRADE_NOTES = ("upgrade-notes.md", "older-upgrade-notes.md")
+GUIDES = [path for path in FOR_USERS if path.parent.name != "reference" and path.name not in UPGRADE_NOTES]
 #: Indexes, and pages that teach no job.
 WITHOUT_COMMANDS = ("README.md", "concepts.md")
 
@@ -30,7 +31,7 @@ def test_guide_opens_with_commands(path: Path) -> None:
     assert re.search(r"\n\n {4,}\S|\n *```\w*\n", top), f"no code block in the first {FIRST_LINES} lines"
 
 
-@each([ROOT / "README.md", *(path for path in FOR_USERS if path.name != "upgrade-notes.md")])
+@each([ROOT / "README.md", *(path for path in FOR_USERS if path.name not in UPGRADE_NOTES)])
 def test_page_names_no_release(path: Path) -> None:
     """Releases are those of the changelog's headings, by number or commit."""
     headings = "\n".join(re.findall(r"^## .*", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE))

@@ -132,7 +132,7 @@ def test_the_manual_advises_no_blind_removal():
     sections = [
         (path.relative_to(PACKAGE.parent), section)
         for path in pages
-        if path.name not in ("commands.md", "upgrade-notes.md")
+        if path.name not in ("commands.md", "upgrade-notes.md", "older-upgrade-notes.md")
         for section in re.split(r"\n##+ ", path.read_text())
     ]
     assert [f"{path}: {fault}" for path, text in sections for fault in faults_in(text)] == []
