@@ -15,7 +15,7 @@ from dynafs.core.access.policy.statements import AdminRules, Policy
 from dynafs.core.access.rights import ClusterRight
 from dynafs.core.access.teams.roster import Roster
 
-#: In MinIO, the members of a disabled group lose all their permissions.
+#: In MinIO of 2025, the members of a disabled group lose all their permissions. That of 2023 left them their own.
 _SUSPENSION = (
     '{"Statement": [{"Effect": "Deny", "Action": "s3:*", "Resource": "arn:aws:s3:::*"},'
     ' {"Effect": "Deny", "Action": "admin:*"}]}'
