@@ -43,7 +43,21 @@ _LISTED: ContextVar[dict[str, str]] = ContextVar("listed")
 
 
 class DynafsFileSystem(ReadingFileSystem):
-    """Files of a cluster by their paths BUCKET/NAME. Methods raise OSError and its subclasses."""
+    """Files of a cluster by their paths BUCKET/NAME. Methods raise OSError and its subclasses.
+
+    `open`, `cat`, `get`, `info`, `sign` and the `copy` of one object take a `version_id`. Other calls, and
+    `storage_options`, refuse it. Conditions such as `IfMatch` are refused.
+
+    Files that are written and closed in a transaction appear at its end, one after another, or not at all if the block
+    fails. `pipe`, `write_bytes`, `put`, `copy`, `mv` and `rm` take effect at once, and are not undone.
+
+    Mode "xb", and mode="create" of `pipe_file` and `put_file`, raise FileExistsError even if another client has just
+    made the object. In a strongly consistent bucket, `rm` of a folder keeps an object that has changed since the
+    listing, and raises OSError with ESTALE.
+
+    A directory exists as long as it has objects or a folder marker (NAME/), and `mkdir` creates only buckets. Names are
+    not normalized: a/../b and b are two objects, and a recursive `get` raises ValueError for the first.
+    """
 
     protocol = "dynafs"
 

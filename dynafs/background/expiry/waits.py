@@ -3,6 +3,12 @@
 A rule that deletes more than before takes effect only after a *wait*, so that a mistake can be undone. For that, rules
 are split into *clauses*, each stored with the date on which it was set (`files.dated_rules`). This module serves the
 requests of users about those waits; `bucket_pass` enforces them.
+
+A clause waits if it is new, newly enabled, or stored again after it was removed or disabled. So does one with fewer
+days or kept versions, an earlier date, a date for days or the reverse, or a wider or different filter. Suspending
+versioning under a rule that expires objects waits, since expiry becomes final. The same rule again, another id, more
+days or a narrower filter start no wait, and a running one goes on. Going back to the replaced rule during the wait
+starts none either. `x-amz-expiration` ignores the wait.
 """
 
 import asyncio

@@ -35,7 +35,10 @@ class NotificationRoutes:
         return json_response(Notifications(stored))
 
     async def watch(self, call: Call[str, WatchQuery, None]) -> web.StreamResponse:
-        """Send a bucket's events as server-sent events."""
+        """Send a bucket's events as server-sent events, each with the JSON that `dynafs watch --json` prints.
+
+        When the node ends a stream, the last event is named `end`, with the `status` and the JSON of an error.
+        """
         query = call.query
         wanted = EventFilter(events=tuple(query.events.split(",")), prefix=query.prefix, suffix=query.suffix)
         return await stream_events(call.request, call.access, call.target, wanted, _message, SERVER_SENT)

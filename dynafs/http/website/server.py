@@ -1,4 +1,10 @@
-"""The listener for websites, and the order in which a request tries rules, files and error pages."""
+"""The listener for websites, and the order in which a request tries rules, files and error pages.
+
+A redirect of the whole site, or a rule without an error code, applies first. Otherwise the site serves the object or
+the index document. If /docs is not readable but docs/index.html is, it redirects to /docs/ with 302. If the request
+fails, a rule applies whose error code is the status of that failure. Without such a rule, a 403 or 404 comes with the
+error document if that is readable, and every other error with a built-in page.
+"""
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
