@@ -418,7 +418,12 @@ OwnerRow = Annotated[list[Annotated[int, Meta(ge=0, lt=4096)]], Meta(min_length=
 
 
 class RingOwners(Result, frozen=True):
-    """The replica nodes of all partitions.
+    """The replica nodes of all partitions, to which a client can send its reads directly.
+
+    An object's partition is the first log2(`partitions`) bits of BLAKE3(bucket NUL path), in UTF-8. Before you send a
+    token or anything else to an address that the user did not give you, compare its `instance` with that of
+    `GET /readyz` there, because an address that works for nodes may lead a client to another host. Fetch the table
+    again every 30 seconds, when a node cannot be reached, and when a response has `X-Dynafs-Owners`.
 
     owners: for each partition, its owners in order of preference, as positions in `nodes`.
     """

@@ -1,4 +1,8 @@
-"""ETags of local files, kept between runs of `put -r`, `get -r` and `sync`, so that they read only what has changed."""
+"""ETags of local files, kept between runs of `put -r`, `get -r` and `sync`, so that they read only what has changed.
+
+A download relies only on the checksums of files that it knows to be on disk. It syncs any other file before comparing
+it, and on Linux drops it from the page cache, which can hide a failed write.
+"""
 
 import asyncio
 import os

@@ -1,4 +1,8 @@
-"""What `rm` deletes in folders. Only the first files are listed in advance, and the others as they are deleted."""
+"""What `rm` deletes in folders. Only the first files are listed in advance, and the others as they are deleted.
+
+Files that are dated after the start are then kept. That goes by the node's clock, rounded up to the second, and dates
+more than a minute in the future protect nothing.
+"""
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress

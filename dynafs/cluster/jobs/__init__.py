@@ -26,4 +26,18 @@ These rules set the pace of jobs:
   work: it reads only those (`background/scrub/shortlist.py`).
 - The scrub doubles its pace for every 3 days that it lags behind, up to 64 times, with the default period
   (`background/scrub/job.py`). After a pass, it rests three times as long as the pass took, and at least about 7 hours.
+- However slow clients are, restoring replicas keeps a share of 17 %, and the walk, scrub, compaction and census 6 %.
+- The deadline of a run is the job's interval, but 6 hours for `lifecycle` and `collection`; the latter is also bound by
+  `healing.reference_age_s`.
+
+These rules set their schedules:
+
+- A job that is due runs within 45 seconds of a start, but `lifecycle` and `expiry` wait ten minutes. These two,
+  `scrub`, `walk` and `tree-rebuild` continue where they stopped. A job that fails is retried after 1, 2, 4, ...
+  minutes.
+- The ages of tombstones, hints, references and incomplete uploads count in calendar time, and so does
+  `healing.rebuild_after_s`. The grace period of deleted chunks counts only running time, across restarts.
+  `healing.out_after_s` counts running time since the node's start.
+- The scrub is overdue if it has not completed within its period, and another routine job within three intervals and at
+  least three days. After a shutdown of more than two days, a job that was on time has three days to catch up.
 """

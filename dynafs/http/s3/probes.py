@@ -1,7 +1,7 @@
 """Health probes on the S3 port, under the paths of the native API and of MinIO.
 
 These paths are also valid names of buckets and files. A probe is unsigned, so it can only be confused with a read of a
-public bucket, and that read takes precedence.
+public bucket, and that read takes precedence, unless looking the bucket up takes more than half a second.
 """
 
 import asyncio

@@ -5,6 +5,9 @@
     tools/dev bench figures one-node crowds    measure these again, and keep the others
 
 Each run's results and tables are kept in .dynafs/figures/COMMIT, so an interrupted command resumes when it is repeated.
+The CSV file has the busiest event loop's time for each job; more cores of the same speed cannot make a job shorter.
+The chart leaves Garage out of the freeze, because its result depends on which nodes it reads from.
+
 The two files are written only when all runs have passed on this commit. Then update the prose of benchmarks.md and of
 the README from the tables. Each benchmark's --help lists the programs that it needs.
 """
