@@ -7,7 +7,7 @@
 #   docker compose -p from-minio -f configs/compose.from-minio.yaml down
 # MINIO_IMAGE is the one that wrote the volume. If `copy` fails, run it again: it continues. To use a directory as either
 # volume: docker volume create -o type=none -o o=bind -o device="$PWD/data" NAME
-# MinIO's other users and their policies are not copied; see dynafs/docs/from-minio.md.
+# MinIO's other users and their policies are not copied; see dynafs/docs/copy-from-minio.md.
 
 x-administrator: &administrator
   MINIO_ROOT_USER: ${MINIO_ROOT_USER:?set it to the root user of the old MinIO}

@@ -155,7 +155,7 @@ class KeyImport:
             "id",
             f"dynafs has another key with this id, named {known.name or key_id!r}. First make a key with the same "
             "permissions (`dynafs key create`) and give it to that key's clients and to this shell. "
-            f'Then run `dynafs key revoke {key_id}` and import again; see "A user named admin" in from-minio.md',
+            f'Then run `dynafs key revoke {key_id}` and import again; see "A user named admin" in copy-from-minio.md',
         )
 
     def _user(self, key_id: str, user: User) -> KeySpec:

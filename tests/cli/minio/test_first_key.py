@@ -29,7 +29,7 @@ async def test_the_guide_frees_the_id_and_credentials_marks_the_old_key(tmp_path
         shown = json.loads(printed)
         path, token = f"{Path(sys.executable).parent}:/usr/bin:/bin", f"admin.{shown['AWS_SECRET_ACCESS_KEY']}"
         shell = Shell("guide", tmp_path, {**shown, "DYNAFS_TOKEN": token, "PATH": path, "HOME": str(tmp_path)})
-        script = blocks("../from-minio", "bash")[0] + 'echo "$AWS_ACCESS_KEY_ID.$AWS_SECRET_ACCESS_KEY"'
+        script = blocks("../copy-from-minio", "bash")[0] + 'echo "$AWS_ACCESS_KEY_ID.$AWS_SECRET_ACCESS_KEY"'
         new_token = (await asyncio.to_thread(shell, "bash", "-euc", script)).split()[-1]
         assert (await dynafs(*importing))[0] == 0
         async with DynafsClient(shown["DYNAFS_URL"], new_token) as client:

@@ -1,4 +1,4 @@
-"""`tools/dev stress minio`: replaces a real MinIO by from-minio.md, then compares data and permissions.
+"""`tools/dev stress minio`: replaces a real MinIO by copy-from-minio.md, then compares data and permissions.
 
     move            copies from a running MinIO with the guide's commands
     volumes         imports what conda-forge's oldest and newest MinIO write in each layout, and the older formats
@@ -40,7 +40,7 @@ from tools.stress.migration.seeded import runner
 from tools.stress.migration.servers import ServerEnded, client
 from tools.stress.migration.volumes import check_volumes
 
-GUIDE = "../from-minio"
+GUIDE = "../copy-from-minio"
 
 
 def move(work: Path) -> int:
