@@ -1,4 +1,10 @@
-"""Tells the access that the target's operator has given from what a pass has copied."""
+"""Tells the access that the target's operator has given from what a pass has copied.
+
+A policy or an ACL counts as a copy if it equals the source's when a pass first sees it, or comes from a command in a
+report. Beside a public grant, a withdrawn policy is replaced by one that allows nothing, because DeleteBucketPolicy
+would remove the grant too. An ACL or a public access block of the source is left out if it would end the operator's
+access.
+"""
 
 from typing import Any
 
