@@ -40,5 +40,5 @@ def test_page_names_no_release(path: Path) -> None:
     names = [*(rf"(?<![\d.]){re.escape(number)}(?!\.?\d)" for number in numbers), *commits, r"wire\s+version\s+\d"]
     text = path.read_text().replace("stable since 0.2.0", "")  # the README names the first compatible release
     if path == ROOT / "README.md":
-        text = text.replace("1.0.0rc1 passed", "")  # a result of an outside suite holds for the release that ran it
+        text = text.replace("1.1.0 passed", "")  # a result of an outside suite holds for the release that ran it
     assert re.findall("|".join(names), text) == [], "that belongs into reference/upgrade-notes.md"
