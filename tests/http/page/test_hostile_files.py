@@ -102,7 +102,7 @@ async def test_other_scripts_stay_readable_and_in_their_place(open_page) -> None
     flag = "\U0001f3f4\U000e0067\U000e0062\U000e0073\U000e0063\U000e0074\U000e007f"
     parts = ["שלום עולם", "/", "می\u200cروم", "/", "2026", " ", flag, "\u2764\ufe0f\u200d\U0001f525"]
     script = """async (parts) => {
-        const { h } = await import(document.querySelector("script[type=module]").src.replace("main.js", "element.js"));
+        const { h } = await import(document.scripts[0].src.replace(/.*(.ui.assets.*)main.js/, "$1element.js"));
         const line = document.body.appendChild(h("p", {}, parts.join("")));
         const texts = [], walker = document.createTreeWalker(line, NodeFilter.SHOW_TEXT);
         while (walker.nextNode()) texts.push(walker.currentNode);
@@ -155,7 +155,7 @@ async def test_steps_in_names_lead_nowhere(open_page: OpenPage) -> None:
     """A browser takes ".." out of an address: deleting such a file must not delete an access key."""
     page = await open_page("/")
     script = """async (names) => {
-        const source = document.querySelector("script[type=module]").src.replace("main.js", "api.js");
+        const source = document.scripts[0].src.replace(/.*(.ui.assets.*)main.js/, "$1api.js");
         const { fileUrl } = await import(source);
         return names.map((name) => new URL(fileUrl("drop", name), location.href).pathname);
     }"""

@@ -13,7 +13,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="session")
 
 NOW_MS = 2_000_000_000_000
 FORMAT = """async ([numbers, nowMs]) => {
-    const source = document.querySelector("script[type=module]").src.replace("main.js", "format.js");
+    const source = document.scripts[0].src.replace(/.*(.ui.assets.*)main.js/, "$1format.js");
     const { ago, counted, duration, moment, size } = await import(source);
     return numbers.map(([bytes, s]) => [
         size(bytes), `${size(bytes)} (${counted(bytes, "byte")})`, duration(s), moment(nowMs - s * 1000),

@@ -38,7 +38,7 @@ async def test_nodes_on_one_disk_get_no_green_tick_and_no_object_survives_it(ope
 
 async def test_a_single_replica_is_lost_with_its_disk(open_page):
     script = """async () => {
-        const format = await import(document.querySelector("script[type=module]").src.replace("main.js", "format.js"));
+        const format = await import(document.scripts[0].src.replace(/.*(.ui.assets.*)main.js/, "$1format.js"));
         return [1, 3].map((replicas) => format.survivalInWords({ disks: 0, zones: 0 }, null, replicas));
     }"""
     page = await open_page()

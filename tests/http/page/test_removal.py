@@ -65,7 +65,7 @@ async def test_nodes_keep_their_colours_after_a_removal(open_page, expect, nodes
 
 async def test_names_that_choose_the_same_colour_get_and_keep_different_ones(open_page):
     script = """async (names) => {
-        const colors = await import(document.querySelector("script[type=module]").src.replace("main.js", "colors.js"));
+        const colors = await import(document.scripts[0].src.replace(/.*(.ui.assets.*)main.js/, "$1colors.js"));
         return names.map(colors.colorsOf("zones", names));
     }"""
     page = await open_page(is_logged_in=False)

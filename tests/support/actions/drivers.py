@@ -13,7 +13,7 @@ _START = """async ([module, bucket]) => {
     window.leaving?.abort();
     for (const dialog of document.querySelectorAll("dialog")) dialog.close(), dialog.remove();
     for (const note of document.querySelectorAll(".note")) note.remove();
-    const load = (name) => import(new URL(name, document.querySelector("script[src$='main.js']").src));
+    const load = (name) => import(document.scripts[0].src.replace(/.*(.ui.assets.*)main.js/, `$1${name}`));
     const row = async (path) => {
         const listing = new (await load("files/listing.js")).FolderListing(bucket, path.replace(/[^/]+.?$/, ""));
         await listing.more();
