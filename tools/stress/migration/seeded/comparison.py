@@ -78,6 +78,8 @@ class Comparison:
         question, field, minios, ours = difference
         if question.caller:
             return ours == DENY and self._is_narrowed(question)
+        if question.kind == "versions" and any(one and _without_repeats(one) == ours for one in minios):
+            return True
         if question.kind in ("versions", "objects"):
             # MinIO serves an object that lies inside another, but does not list it. Its reads are compared.
             return minios == [None] and Question("object", question.bucket, field.rpartition("/")[0]) in self._minios
@@ -116,3 +118,11 @@ class Comparison:
         is_intact = "-" in answer.get("etag", "") or answer.get("etag") == f'"{answer.get("md5")}"'
         is_affected = field in ("status", "md5", "content-length", "first part")
         return is_affected and is_intact and answer.get("version") in ids
+
+
+def _without_repeats(versions: str) -> str:
+    """MinIO of 2023 can list all versions of an object twice. Each entry begins with its version's id."""
+    first: dict[str, str] = {}
+    for one in versions.split("; "):
+        first.setdefault(one.partition(" ")[0], one)
+    return "; ".join(first.values())
