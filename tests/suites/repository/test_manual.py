@@ -10,6 +10,7 @@ from tools.reference.pages import PAGES, ROOT
 pytestmark = pytest.mark.everyday
 
 FIRST_LINES = 15
+WORDS_MAX = 56_000
 DOCS = ROOT / "dynafs/docs"
 FOR_USERS = [
     path for path in sorted(DOCS.rglob("*.md"))
@@ -42,3 +43,9 @@ def test_page_names_no_release(path: Path) -> None:
     if path == ROOT / "README.md":
         text = text.replace("1.1.0 passed", "")  # a result of an outside suite holds for the release that ran it
     assert re.findall("|".join(names), text) == [], "that belongs into reference/upgrade-notes.md"
+
+
+def test_manual_stays_short() -> None:
+    """Words are counted as by `wc -w`, code blocks included. The older upgrade notes do not count."""
+    words = sum(len(path.read_text().split()) for path in FOR_USERS if path.name != "older-upgrade-notes.md")
+    assert words <= WORDS_MAX, f"the manual has {words:,} words; remove what another page says too"
