@@ -32,7 +32,7 @@ def paused_import(work, *, is_failing=False, **variables):
 
     def resume():
         if held.is_fifo():
-            with held.open("wb") as pipe:
+            with held.open("r+b", buffering=0) as pipe:  # unlike "wb", this does not wait for a reader
                 held.unlink()
                 held.write_bytes(text)
                 pipe.write(text)

@@ -2,8 +2,8 @@
 
 import asyncio
 import os
-from collections.abc import Collection, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Collection, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
 from datetime import UTC, datetime
 
 from dynafs import __version__
@@ -59,7 +59,7 @@ class Pass:
             survey = await asyncio.to_thread(Survey, volume, self._root, report)
             digests = await asyncio.to_thread(settings_digests, volume)
             new_buckets = await self._begin(survey, report, digests)
-            with await self._open_inventory() as inventory:
+            async with self._opened_inventory() as inventory:
                 self._inventory = inventory
                 await self._fill(inventory)
                 settings = StoreSettings(self._services, inventory, new_buckets)
@@ -137,14 +137,19 @@ class Pass:
         is_last_chance = self._is_only and not self._kept.state.is_in_place and volume.layout.name != FS
         return self._watch.is_still() and self._watch.is_still(self._watch.quiet_in_s() if is_last_chance else 0)
 
-    async def _open_inventory(self) -> Inventory:
+    @asynccontextmanager
+    async def _opened_inventory(self) -> AsyncIterator[Inventory]:
         """If the drives were named in another order, the first one's inventory has missed the passes in between."""
         store = self._kept.stores[0]
         if self._kept.state.inventory != (me := self._services.cluster.me):
             for path in await asyncio.to_thread(lambda: sorted(store.glob(f"{INVENTORY_FILE}*"), reverse=True)):
                 await asyncio.to_thread(path.unlink)
             await self._kept.save(inventory=me)
-        return await asyncio.to_thread(Inventory, store)
+        inventory = await asyncio.to_thread(Inventory, store)
+        try:
+            yield inventory
+        finally:  # closing waits for the walk, which may hang on its disk
+            await asyncio.to_thread(inventory.close)
 
     async def _fill(self, inventory: Inventory) -> None:
         """Tell a new inventory what the store has already, as after an import that release 1.1.0 has begun."""
