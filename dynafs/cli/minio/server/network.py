@@ -27,7 +27,8 @@ USUAL_CERTIFICATES = "~/.minio/certs"
 #: machine's ports for peers, for gossip, and for the console.
 BLOCKS = range(20_000, 32_000, 300)
 CONSOLE_IN_BLOCK = 200
-S3_IN_BLOCK = 299
+#: For the S3 API of imports. They are many, since a port stays free for a second after it was chosen.
+IMPORT_PORTS = range(32_000, 32_760)
 _ORIGINS = "MINIO_API_CORS_ALLOW_ORIGIN"
 _REGIONS = ("MINIO_REGION", "MINIO_SITE_REGION", "MINIO_REGION_NAME")
 _S3 = "DYNAFS_S3_LISTEN"
@@ -72,8 +73,8 @@ def translate_addresses(found: Translation, address: str, console: str, node_cou
 
 def free_address() -> str:
     """Return an address on loopback for a node that no client needs to find."""
-    first = os.getpid() % len(BLOCKS)  # imports that start at the same time look in different places first
-    return _first_free(LOOPBACK, [block + S3_IN_BLOCK for block in (*BLOCKS[first:], *BLOCKS[:first])], [0])
+    first = os.getpid() % len(IMPORT_PORTS)  # imports that start at the same time look in different places first
+    return _first_free(LOOPBACK, [*IMPORT_PORTS[first:], *IMPORT_PORTS[:first]], [0])
 
 
 def _first_free(host: str, ports: list[int], offsets: Sequence[int]) -> str:
