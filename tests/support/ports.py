@@ -1,8 +1,9 @@
-"""Ports for nodes under test: each is handed out once, among all processes that run tests on this machine.
+"""Ports for nodes under test: each has one taker, among all processes that run tests on this machine.
 
-A port is free for the taker as long as its process lives, so that a node can stop and find its port again. The claim is
-a lock on one byte of a file in the temporary directory (byte N stands for port N); the kernel releases it when the
-process ends, however it ends. One open file is enough for all ports.
+A port stays free for its taker, so that a node can stop and find its port again. A whole run needs more ports than
+there are, so a process gives up its oldest claims beyond `CLAIMS_MAX`; a port that is still bound goes to nobody. The
+claim is a lock on one byte of a file in the temporary directory (byte N stands for port N); the kernel releases it when
+the process ends, however it ends. One open file is enough for all ports.
 """
 
 import fcntl
@@ -19,6 +20,7 @@ assert __name__ == "tests.support.ports", "import it as tests.support.ports: a s
 
 #: Below the range that the kernel uses for outgoing connections.
 PORTS = range(11_000, 31_000)
+CLAIMS_MAX = 1500
 CLAIMS = Path(tempfile.gettempdir()) / f"dynafs-test-ports-{os.getuid()}"
 
 
@@ -27,7 +29,9 @@ class PortAllocator:
 
     def __init__(self, claims: Path, ports: range = PORTS) -> None:
         self._claims = os.open(claims, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        self._ports, self._taken = ports, set[int]()
+        self._ports = ports
+        #: in the order of their claims
+        self._taken: dict[int, None] = {}
         #: Where the next search begins. Ports taken at random would soon leave no room for neighbouring ones.
         self._next = random.SystemRandom().randrange(len(ports))
 
@@ -51,7 +55,11 @@ class PortAllocator:
             if not _is_free(port):
                 break
         else:
-            self._taken.update(ports)
+            self._taken |= dict.fromkeys(ports)
+            while len(self._taken) > CLAIMS_MAX:
+                oldest = next(iter(self._taken))
+                del self._taken[oldest]
+                fcntl.lockf(self._claims, fcntl.LOCK_UN, 1, oldest)
             return True
         for port in claimed:
             fcntl.lockf(self._claims, fcntl.LOCK_UN, 1, port)
