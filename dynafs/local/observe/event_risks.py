@@ -82,6 +82,8 @@ NO_RISK = {
     "loop.troubled": "an exception would be `task.failed`",
     "node.descriptor_limit_low": "the store keeps the descriptors that it needs",
     "node.memory_limit_low": "a node that is killed loses no acknowledged write",
+    "import.afresh": "no client has used the store, and all of it has just been read from MinIO's files",
+    "import.waiting": "the status shows it as the progress of the import",
     "import.stopped": "MinIO's files are unchanged, and the process exits with the reason",
     "node.folder_ignored": "it concerns a bucket that is yet to be made",
     "node.not_provisioned": "it concerns a key or bucket that is yet to be made",

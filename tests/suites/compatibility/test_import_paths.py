@@ -8,6 +8,8 @@ import pytest
 from tests.support.commands import ROOT
 from tests.support.releases import release
 
+#: Internal modules whose job has ended: the flattening of MinIO's policies, and most of the imitation of mc.
+REMOVED = {f"dynafs.cli.minio.{one}" for one in ("intersection", "mc.anonymous", "mc.listing", "mc.store", "mc.usage")}
 ALL_MODULES = """
 import importlib, sys
 for name in sys.argv[1:]:
@@ -41,7 +43,8 @@ def run(program, *arguments):
 def test_every_former_name_gives_the_present_module(commit, tmp_path):
     old = release(commit, tmp_path)
     names = [".".join(path.relative_to(old).with_suffix("").parts) for path in sorted(old.glob("dynafs/**/*.py"))]
-    run(ALL_MODULES, *(name.removesuffix(".__init__") for name in names if not name.startswith("dynafs.sim.")))
+    kept = (name for name in names if not name.startswith("dynafs.sim.") and name not in REMOVED)
+    run(ALL_MODULES, *(name.removesuffix(".__init__") for name in kept))
 
 
 @pytest.mark.everyday

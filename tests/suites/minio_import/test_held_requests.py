@@ -112,7 +112,8 @@ def test_places_are_few_and_an_address_gets_a_quarter(tmp_path, send):
         assert (len(held), unanswered([script, library])) == (2, [script])
         for one in held:
             one.close()
-        crowd = [send(server) for _ in range(38)]
+        # This stays below the limit of connections, above which the node would drop some of the crowd.
+        crowd = [send(server) for _ in range(30)]
         while len(crowd) > 9:
             assert select.select(crowd, [], [], 60)[0]
             crowd = unanswered(crowd)

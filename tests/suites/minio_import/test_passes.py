@@ -249,7 +249,10 @@ def test_weeks_of_waiting_expire_nothing_and_raise_no_alarm(tmp_path, size):
         leave_traces(volume)
         imported(*volume.drives, **clock)
     for _ in range(2):
-        with running(volume) as server:
+        with running(volume, is_awaited=False) as server:
+            # The status would report the requests that fail while only one of two nodes is up.
+            server.wait_for("machine.started" if size > 1 else "node.started")
+            server.wait_until_serving()
             text = status(volume.drives[0])[1]
             assert (text.startswith("healthy"), "warning" in text) == (True, False), text
             assert "wait" in ended(launched("--data", volume.drives[0], "lifecycle", "logs"))[1]
