@@ -21,7 +21,7 @@ log = get_logger()
 TICK_S = 0.25
 #: Pause between checks of the disks while one has a problem.
 LOOK_S = 3.0
-#: Pause between messages to the nodes.
+#: Pause before a message to the nodes is repeated.
 TELL_S = 1.0
 #: The pause before a restart doubles with every exit, until a node has run for STABLE_S.
 PAUSE_S_MIN = 1.0
@@ -50,6 +50,7 @@ class Supervisor:
         #: {directory: its latest pause, and when that ends}
         self._pauses: dict[Path, tuple[float, float]] = {}
         self._failing: list[Path] = []
+        self._told = b""
         self._looked_s = self._told_s = 0.0
         self._is_stopping = self._has_started = False
         self._is_founding = directories.is_founder and directories.roster.copies > 1
@@ -132,9 +133,7 @@ class Supervisor:
         return [one for data, one in self._running.items() if data not in self._pauses and not one.is_stopping]
 
     def _tell_nodes(self) -> None:
-        if time.monotonic() < self._told_s + TELL_S:
-            return
-        self._told_s = time.monotonic()
+        """Send a change at once, so that the nodes know of the machine's start before it is announced."""
         running = sorted(self._running.values(), key=lambda one: one.node.node)
         # New nodes join together, so that data moves once.
         awaited = self._first_starts()
@@ -150,6 +149,10 @@ class Supervisor:
             for one in running
         ]
         message = msgspec.json.encode(self._located(nodes))
+        if message == self._told and time.monotonic() < self._told_s + TELL_S:
+            return
+        self._told = message
+        self._told_s = time.monotonic()
         for one in running:
             if one.is_listening:
                 one.tell(message)
