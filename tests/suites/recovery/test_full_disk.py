@@ -145,7 +145,8 @@ async def test_export_stops_at_a_full_target_and_reads_a_full_read_only_disk(dis
 
 async def test_turning_compression_on_frees_a_full_disk(disk, session) -> None:
     """All chunks are in one segment, which is far larger than the free space even when it is compressed."""
-    async with running(disk, storage={"compression": '"off"'}) as cluster:
+    # On so small a disk, one chunk past the default hard mark reaches the reserve, in which nothing is compressed.
+    async with running(disk, storage={"compression": '"off"', "hard_mark": 0.92}) as cluster:
         files, url = {}, f"{cluster.url('n1')}/v1/files/demo"
         while await put(session, f"{url}/{len(files)}", body := text(1_000_000)) == 201:
             files[str(len(files))] = body
