@@ -36,7 +36,7 @@ class RoleSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     """A role, which gives users of an identity provider permissions like those in `KeySpec`.
 
     provider: as in `Trust`.
-    match, like: as in `Trust`. Giving `match` or a pattern replaces both.
+    match, like: as in `Trust`. Giving `match` or a pattern replaces both. An empty `like` alone removes the patterns.
     open_to_world: confirms a change after which any stranger can get the role. It is not stored.
     """
 

@@ -113,7 +113,8 @@ def transfers(
 ) -> None:
     """Show how far a change of the ring is, how the last one ended, and which removed nodes can be erased.
 
-    The exit code does not tell: scripts read `can_be_erased` under `former_members` in --json.
+    The exit code does not tell: scripts read `can_be_erased`, `host` and `path` under `former_members` in --json.
+    Erase that path only on that host.
     """
 
     async def work(client: DynafsClient) -> RingTransfers:

@@ -47,6 +47,7 @@ def take_descriptors(settings: Settings) -> ClientDescriptors:
             raise _too_few(connections, hard, fitting, needed=connections + STORE_DESCRIPTORS_MAX + others)
         connections = fitting
         if per_address == default.connections_per_address_max:
+            # One address must not be able to take all that is left.
             per_address = min(per_address, connections // 2)
     wanted = connections + reserve
     limit = max(soft, min(hard, max(wanted, RAISED_MAX)))
