@@ -30,7 +30,8 @@ class Forbidden(DynafsError):
 
     code = "forbidden"
 
-    def __init__(self, right: str, bucket: str = "", reason: str = "") -> None:
+    def __init__(self, right: str, bucket: str = "", reason: str = "", *, action: str = "") -> None:
+        """action: as a policy names it. A policy can allow some actions of a right, and not others."""
         where = (
             f" in bucket {bucket}"
             if bucket
@@ -38,7 +39,7 @@ class Forbidden(DynafsError):
             if right in ("inspect", "operate")
             else " of the cluster"
         )
-        lack = reason or f"the key lacks permission to {right}{where}"
+        lack = reason or f"the key lacks permission to {right}{where}" + (f" ({action})" if action else "")
         super().__init__(
             "this needs http.token, not an access key" if right == "token" else lack, right=right, bucket=bucket
         )

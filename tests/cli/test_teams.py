@@ -69,9 +69,21 @@ async def test_the_guide_works_as_written(run, operator):
     assert "narrowed by" in await run("account show alice-ci", token_in(printed[-1]))
     await run("ls team", token_in(printed[2]))
     await run("ls team", token_in(printed[0]), code=1)
+    await run("put - team/plan.txt", token_in(printed[2]), data=b"x")
+    await run("rm team/plan.txt", token_in(printed[2]))
     for line in leaving:
         await run(line.removeprefix("dynafs "))
     assert [(key.id, key.groups, key.policies) for key in await operator.keys()] == [("bob", (), ("readonly",))]
+
+
+async def test_refusal_names_the_action_that_a_policy_lacks(run, operator):
+    await operator.put("demo", "f", b"x")
+    Path("uploads.json").write_text(key_document(statement("Allow", ["s3:GetObject", "s3:PutObject"])))
+    await run("named-policy set uploads uploads.json")
+    await operator.make_key("Alice", key_id="alice", secret=SECRET)
+    await run("key attach alice uploads")
+    await run("put - demo/g", ALICE, data=b"y")
+    assert "permission to write in bucket demo (s3:DeleteObject)" in await run("rm demo/g", ALICE, code=1)
 
 
 async def test_keys_are_shown_with_their_teams(run, team):

@@ -127,7 +127,9 @@ class Authorizer:
         reason = (
             "" if decision is UNMATCHED else f"{action.permission}: {decision._replace(sid='', origin=None).reason}"
         )
-        raise Forbidden(right, bucket if right in IN_BUCKETS else "", reason).by_rule(rule)
+        if right in IN_BUCKETS:
+            raise Forbidden(right, bucket, reason, action=action.permission).by_rule(rule)
+        raise Forbidden(right, "", reason).by_rule(rule)
 
     async def decide(
         self,
