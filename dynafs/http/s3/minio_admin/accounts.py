@@ -47,7 +47,7 @@ async def add_account(call: AdminCall) -> object:
     call.audit(parent=parent_id, accessKey=given.access_key)
     terms = AccountTerms(given.name, given.description, secret=given.secret_key or None)
     terms = _completed(call, terms, given.expiration, given.policy)
-    if call.key.allows(Right.OPERATE):  # others must not learn about a user, and are refused below
+    if given.target_user and call.key.allows(Right.OPERATE):  # others must not learn about a user; they fail below
         await check_enabled(call, parent_id)
     account, secret = await call.services.accounts.create(
         call.key, checked_id(parent_id), terms, given.access_key or ""

@@ -57,9 +57,9 @@ async def require_user(call: AdminCall, user_id: str) -> AccessKey:
 
 
 async def check_enabled(call: AdminCall, user_id: str) -> None:
-    """Raise AdminError for a disabled user, whom MinIO takes for missing when it is to get policies or accounts."""
-    user = await call.services.key_records.read(checked_id(user_id))
-    if user and user.is_disabled:
+    """Raise NotFound, or AdminError for a disabled user: MinIO gives such a one neither policies nor accounts."""
+    user = await call.services.key_records.require(checked_id(user_id))
+    if user.is_disabled:
         message = f"The specified user does not exist, or is disabled (enable {user_id} first)"
         raise AdminError(404, "XMinioAdminNoSuchUser", message)
 
@@ -87,6 +87,8 @@ async def add_user(call: AdminCall) -> None:
     new = AccessKey(id=user_id, created_unix_ms=call.services.clock.wall_ms(), self_service=True)
 
     def changed(found: AccessKey | None) -> AccessKey:
+        if found is None and "=" in user_id:  # MinIO accepts it only for its root and for service accounts
+            raise RequestInvalid("id", "MinIO's admin API allows no `=` in a user's id; use `dynafs key create --id`")
         user = _as_user(found or new).with_status(is_disabled=given.status == "disabled")
         return user if keys.secret_of(user) == secret else keys.with_secret(user, secret)
 

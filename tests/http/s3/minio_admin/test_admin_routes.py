@@ -6,6 +6,7 @@ import os
 
 import pytest
 
+from dynafs.core.access import AccessKey
 from dynafs.core.files.quota import Quota
 from tests.support.native.access import lines_of
 from tests.support.other_stores import installed_program
@@ -52,10 +53,17 @@ async def test_a_user_gets_and_loses_permissions(root, can):
     assert (await root.group_list(), "write" in await root.policy_list()) == ([], False)
 
 
+async def test_user_whose_id_only_dynafs_accepts_gets_a_new_secret(server, root, can):
+    await server.cluster.nodes["n1"].services.access_keys.store(AccessKey(id="YWI=", grants={"own": ("read",)}), SECRET)
+    await root.user_add("YWI=", OTHER_SECRET)
+    assert await can("YWI=", OTHER_SECRET) == "r"
+
+
 async def test_errors_have_the_codes_that_clients_match(root):
     await root.group_add("team", ["alice"])
     await root.policy_add("write", policy=WRITE)
     await root.policy_set("write", group="team")
+    taken_id_for_nobody = {"targetUser": "nobody", "accessKey": "alice"}
     for call, expected in (
         (root.user_info("nobody"), (404, "XMinioAdminNoSuchUser")),
         (root.user_remove("group:team"), (404, "XMinioAdminNoSuchUser")),
@@ -68,6 +76,8 @@ async def test_errors_have_the_codes_that_clients_match(root):
         (root.policy_remove("write"), (400, "XMinioIAMPolicyInUse")),
         (root.policy_add("bad", policy=policy("s3:Nothing")), (400, "XMinioMalformedIAMPolicy")),
         (root.user_add("bob", "short"), (400, "XMinioAdminInvalidSecretKey")),
+        (root.user_add("a=b", SECRET), (400, "XMinioAdminInvalidAccessKey")),
+        (root.send_sealed("PUT", "add-service-account", taken_id_for_nobody), (404, "XMinioAdminNoSuchUser")),
         (root.send("PUT", "update-group-members", b"\xff"), (400, "XMinioAdminInvalidArgument")),
         (root.send("DELETE", "remove-user", accessKey=["alice", "bob"]), (400, "XMinioAdminInvalidArgument")),
         (root.bucket_quota_get("none"), (404, "NoSuchBucket")),
