@@ -152,7 +152,8 @@ def survival_in_words(survives: Survival, hardware: Tolerance | None = None, n: 
         remark = ""
     if disks <= 0:
         return "cannot be read from the nodes that answer" if disks else "may not survive the loss of another disk"
-    of_zones = f" or {counted(zones, 'zone')}" if zones else ", but not of a zone"
+    fatal = "machine" if hardware is not None and not hardware.machines else "zone"
+    of_zones = f" or {counted(zones, 'zone')}" if zones else f", but not of a {fatal}"
     return f"survives the loss of {counted(disks, 'more disk')}{of_zones}{remark}"
 
 

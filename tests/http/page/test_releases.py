@@ -5,6 +5,9 @@ import re
 import pytest
 
 from dynafs import __version__
+from dynafs.api.operating.coding import Tolerance
+from dynafs.api.operating.placement import Survival
+from dynafs.cli.operating.census import survival_in_words
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
@@ -43,3 +46,16 @@ async def test_a_single_replica_is_lost_with_its_disk(open_page):
     }"""
     page = await open_page()
     assert await page.evaluate(script) == ["is lost if its disk fails", "may not survive the loss of another disk"]
+
+
+@pytest.mark.parametrize(("zones", "machines", "fatal"), [(2, 0, "machine"), (0, 0, "machine"), (0, 2, "zone")])
+async def test_console_and_census_name_the_smallest_loss_that_is_fatal(open_page, zones, machines, fatal):
+    script = """async ([zones, machines]) => {
+        const format = await import(document.scripts[0].src.replace(/.*(.ui.assets.*)main.js/, "$1format.js"));
+        return format.survivalInWords({ disks: 2, zones }, { disks: 2, machines }, 3);
+    }"""
+    page = await open_page()
+    expected = f"survives the loss of 2 more disks, but not of a {fatal}"
+    assert await page.evaluate(script, [zones, machines]) == expected
+    hardware = Tolerance(zones=zones, machines=machines, disks=2)
+    assert survival_in_words(Survival(disks=2, zones=zones), hardware, 3) == expected

@@ -71,5 +71,7 @@ export function survivalInWords(survives, hardware, replicas) {
   const disks = Math.min(survives.disks, hardware?.disks ?? Infinity);
   const zones = Math.min(survives.zones, hardware?.machines ?? Infinity);
   if (disks <= 0) return disks ? "cannot be read from the nodes that answer" : "may not survive the loss of another disk";
-  return `survives the loss of ${counted(disks, "more disk")}${zones ? ` or ${counted(zones, "zone")}` : ", but not of a zone"}${hardware ? "" : ", assuming separate hardware"}`;
+  const fatal = hardware?.machines === 0 ? "machine" : "zone";
+  const ofZones = zones ? ` or ${counted(zones, "zone")}` : `, but not of a ${fatal}`;
+  return `survives the loss of ${counted(disks, "more disk")}${ofZones}${hardware ? "" : ", assuming separate hardware"}`;
 }
