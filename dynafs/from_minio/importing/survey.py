@@ -22,7 +22,7 @@ from dynafs.from_minio.volume.settings import bucket_settings
 from dynafs.from_minio.volume.volume import bucket_folders
 
 _ALWAYS_NOTED = {
-    "going back": "MinIO still runs on this volume, but does not see what dynafs has written or deleted",
+    "going back": "MinIO can still run on this volume, but does not see what dynafs has written or deleted",
     "keys that begin with a slash": "MinIO has stored /a as a. dynafs keeps the slash, so remove it in the client",
     "other differences": "see reference/minio.md in the manual",
 }

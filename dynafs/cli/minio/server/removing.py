@@ -78,7 +78,7 @@ def _run(removal: Removal) -> None:
         raise ImportRefused(message_of(error), ["Repair that, and run this again to resume."]) from None
     if removal.kept_count:
         kept = counted(removal.kept_count, "item")
-        out.say(f"MinIO's files are removed, except for {kept}; .minio.sys stays, so MinIO still runs on what is kept")
+        out.say(f"MinIO's files are removed, except for {kept}; .minio.sys stays, so MinIO can serve what is kept")
         out.say("once you no longer need those, delete them by hand; the store starts with and without them")
     else:
         out.say("MinIO's files are removed")
