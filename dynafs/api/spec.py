@@ -12,6 +12,7 @@ from dynafs.api.notifications import TargetSpec
 from dynafs.api.oidc import ProviderSpec, RoleSpec
 from dynafs.api.result import Result
 from dynafs.api.scalars import BucketName, Copies, Count
+from dynafs.core.access.key import ID_PATTERN
 from dynafs.core.access.minio.marks import PolicyRules
 from dynafs.core.access.rights import BucketRight, ClusterRight
 from dynafs.core.files.acl_controls import Ownership, Switch
@@ -30,6 +31,9 @@ Place = tuple[str | Count, ...]
 Meaning = Literal["amazon", "minio"]
 #: The `format` from which a spec knows groups, named policies and service accounts.
 TEAMS_FORMAT: Final = 6
+#: Older clients show no remark about an export, but they write its keys to the file. No real key can have this id.
+OMITTED_ID = "(omitted keys)"
+_KeyIdOrOmitted = Annotated[str, Meta(extra_json_schema={"pattern": rf"^({ID_PATTERN.pattern}|\(omitted keys\))$"})]
 
 
 class BucketSpec(NewBucket, frozen=True, kw_only=True):
@@ -148,7 +152,7 @@ class Spec(Result, frozen=True, forbid_unknown_fields=True):
     """
 
     buckets: dict[BucketName, BucketSpec] = {}
-    access_keys: dict[KeyId, KeySpec] = msgspec.field(default_factory=dict, name="keys")
+    access_keys: dict[_KeyIdOrOmitted, KeySpec] = msgspec.field(default_factory=dict, name="keys")
     providers: dict[str, ProviderSpec] | UnsetType = UNSET
     roles: dict[KeyId, RoleSpec] | UnsetType = UNSET
     targets: dict[str, TargetSpec] | UnsetType = UNSET

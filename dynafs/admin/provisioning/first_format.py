@@ -4,12 +4,10 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from dynafs.admin.provisioning.plan import Plan
-from dynafs.api.spec import TEAMS_FORMAT, BucketSpec, KeySpec, Place, Spec
+from dynafs.api.spec import OMITTED_ID, TEAMS_FORMAT, BucketSpec, KeySpec, Place, Spec
 from dynafs.core.files.lifecycle import Lifecycle
 
 _ADVICE = "needs format = 2 in a table [spec], and a client of 0.3.0 or later"
-#: Older clients show no remark about an export, but they write its keys to the file. No real key can have this id.
-OMITTED_ID = "(omitted keys)"
 
 
 def without_teams(spec: Spec) -> Spec:

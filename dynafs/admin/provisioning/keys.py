@@ -15,13 +15,13 @@ from msgspec import UNSET
 
 from dynafs.admin.provisioning.catalog import State
 from dynafs.admin.provisioning.edits import Edit
-from dynafs.admin.provisioning.first_format import OMITTED_ID, warn_of_earlier_format
+from dynafs.admin.provisioning.first_format import warn_of_earlier_format
 from dynafs.admin.provisioning.plan import Plan, given_fields
 from dynafs.admin.provisioning.policies import check_storable
 from dynafs.admin.provisioning.remaining_keys import check_parents, plan_revocations
 from dynafs.admin.provisioning.teams import TeamPlanner, meaning_of
 from dynafs.api.oidc import RoleSpec
-from dynafs.api.spec import TEAMS_FORMAT, KeySpec, Place, SpecChange
+from dynafs.api.spec import OMITTED_ID, TEAMS_FORMAT, KeySpec, Place, SpecChange
 from dynafs.core.access import ANONYMOUS_ID, AccessKey, check_key_id
 from dynafs.core.access.credential import is_same_secret
 from dynafs.core.access.key import FIRST_KEY_ID, check_secret, new_anonymous_key, weak_secret_warning
