@@ -5,6 +5,7 @@
 
 Requests that fit the schema must be accepted, others rejected, and methods that a path does not have answered with 405;
 responses must have the documented status, type and structure. Further options go to `schemathesis run`.
+It runs in a network namespace without a route, so it needs ip, unshare and permission to create user namespaces.
 """
 
 import argparse
@@ -17,6 +18,7 @@ import venv
 from pathlib import Path
 
 from tests.support.processes import ProcessCluster
+from tools.bench.minio_cluster import enter_namespaces
 from tools.environment import ROOT, VENV
 
 #: Exact, because a seed makes other requests in another version.
@@ -33,6 +35,8 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     arguments, options = parser.parse_known_args()
     _install()
+    # Generated requests stage nodes at generated addresses, which the members then dial.
+    enter_namespaces()
     options += ["--max-examples", str(arguments.examples), "--seed", str(arguments.seed)]
     with tempfile.TemporaryDirectory(prefix="dynafs-api-") as folder:
         return asyncio.run(_check(Path(folder), options))
