@@ -11,6 +11,7 @@ was never retrieved" only when the garbage collector runs, if at all.
 """
 
 import asyncio
+import socket
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
@@ -129,10 +130,14 @@ def reporting(task: str) -> Iterator[None]:
 def is_expected_failure(context: dict[str, Any]) -> bool:
     """Return whether a report of the event loop is only about an ordinary error of work whose waiter has left.
 
-    From Python 3.14 on, `asyncio.shield` reports those, even if somebody else handles them.
+    From Python 3.14 on, `asyncio.shield` reports those, even if somebody else handles them. uvloop reports a name
+    lookup that fails after its connection has timed out.
     """
-    is_shielded = str(context.get("message", "")).endswith("in shielded future")
-    return is_shielded and isinstance(context.get("exception"), DynafsError | OSError)
+    message = str(context.get("message", ""))
+    error = context.get("exception")
+    if message == "Future exception was never retrieved":
+        return isinstance(error, socket.gaierror)
+    return message.endswith("in shielded future") and isinstance(error, DynafsError | OSError)
 
 
 def on_loop_failure(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:  # noqa: ARG001

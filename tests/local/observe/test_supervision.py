@@ -1,10 +1,13 @@
 """Background tasks continue after unexpected exceptions."""
 
 import asyncio
+import gc
 import itertools
+import socket
 
 import pytest
 import structlog
+import uvloop
 
 from dynafs.cluster.jobs.tasks import BoundedTasks
 from dynafs.errors import OutcomeUnknown
@@ -128,3 +131,32 @@ async def test_expected_error_of_work_that_nobody_waits_for_raises_no_alarm(even
     loop.set_exception_handler(None)
     assert isinstance(work.exception(), OutcomeUnknown)
     assert reports(events) == []
+
+
+def test_name_lookup_that_fails_after_its_connection_was_given_up_raises_no_alarm(events: list[dict]) -> None:
+    told = []
+
+    def handle(loop, context):
+        told.append(type(context["exception"]))
+        on_loop_failure(loop, context)
+
+    async def connect() -> None:
+        # The flag makes the lookup fail without asking a resolver.
+        await asyncio.get_running_loop().create_connection(asyncio.Protocol, "n1", 1, flags=socket.AI_NUMERICHOST)
+
+    async def main() -> None:
+        loop = asyncio.get_running_loop()
+        loop.set_exception_handler(handle)
+        loop.create_future().set_exception(OSError("a bug"))
+        connecting = asyncio.create_task(connect())
+        await asyncio.sleep(0)
+        connecting.cancel()
+        await asyncio.wait([connecting])
+        del connecting
+        async with asyncio.timeout(10):
+            while socket.gaierror not in told:
+                await asyncio.sleep(0.01)
+                gc.collect()
+
+    uvloop.run(main())
+    assert reports(events) == [("event loop", "OSError: a bug")]
