@@ -80,6 +80,11 @@ def test_fields_that_older_nodes_would_misread_are_known_and_only_for_users(fiel
         assert refused_field(check_record, replace(record, **{field: OF_TEAMS[field]})) == "id"
 
 
+def test_id_that_older_nodes_would_refuse_waits_for_teams():
+    found = [uses_teams(AccessKey(id=name)) for name in ("a+b", "a/b", "a=b", "+ab")]
+    assert found == [False, True, True, True]
+
+
 @pytest.mark.parametrize(
     ("field", "size_max", "named"),
     [("groups", 500, "groups"), ("attached", 500, "policies"), ("accounts", 5000, "parent"), ("description", 256, "")],
