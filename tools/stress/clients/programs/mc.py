@@ -27,14 +27,14 @@ MC = Commands(
 ALIAS = 1
 EXPORT = "export.zip"
 ALGORITHMS = ("CRC32", "CRC32C", "CRC64NVME", "SHA1", "SHA256")
-#: {command: what mc reports after a 501}
-UNSUPPORTED: Mapping[str, str] = {
+#: {command: what mc reports}. The key of the test has no permission on the cluster.
+REFUSED: Mapping[str, str] = {
     "watch dynafs": "`Watch` is not supported",
-    "admin info dynafs": "dynafs key import-minio",
-    "admin user list dynafs": "dynafs key import-minio",
-    "admin user add dynafs someone some-secret": "dynafs key import-minio",
+    "admin info dynafs": "lacks permission to inspect",
+    "admin user list dynafs": "lacks permission to operate",
+    "admin user add dynafs someone some-secret": "only an operator",
     f"admin cluster iam import dynafs {EXPORT}": "dynafs key import-minio",
-    "quota info dynafs/photos": "dynafs quota",
+    "quota info dynafs/photos": "lacks permission to inspect",
     "encrypt set sse-s3 dynafs/photos": "s3.has_encrypted_disks",
 }
 #: {mode of `mc anonymous set`: (its name in `mc anonymous list`, what everyone may then do)}
@@ -132,9 +132,9 @@ def _expect(command: str, found: object, wanted: object) -> None:
 
 
 def _check_refusals(mc: Shell) -> None:
-    """What dynafs lacks must be named as such, not as a wrong signature or a missing bucket."""
+    """What dynafs or the key lacks must be named as such, not as a wrong signature or a missing bucket."""
     zipfile.ZipFile(mc.work / EXPORT, "w").close()
-    for command, wanted in UNSUPPORTED.items():
+    for command, wanted in REFUSED.items():
         # The exit code says nothing: that of `mc watch` is 0 after an error.
         try:
             output = mc("mc", *command.split())
