@@ -106,6 +106,13 @@ def test_marker_that_is_stored_during_the_move_of_its_folder_stays(fs, folder: s
     assert fs.ls(folder, detail=False) == [f"{folder}/a", f"{folder}/b"]
 
 
+def test_uploaded_pattern_may_match_on_the_last_level_of_maxdepth(fs, folder: str, tmp_path) -> None:
+    (tmp_path / "a/b").mkdir(parents=True)
+    (tmp_path / "a/b/file").write_bytes(b"deep")
+    fs.put(f"{tmp_path}/**/a/b*", f"{folder}/", recursive=True, maxdepth=2)
+    assert [fs.cat_file(path) for path in fs.find(folder)] == [b"deep"]
+
+
 def test_folder_is_no_file(fs, folder: str, tmp_path) -> None:
     fs.pipe_file(f"{folder}/x", b"x")
     for method, *arguments in (
