@@ -80,7 +80,7 @@ CLIENTS = (
     ),
     Client("pyarrow", ARROW.test, ARROW.endure, is_patient=False, pypi=("pyarrow>=20",)),
     Client("obstore", test_obstore, OBSTORE.endure, is_patient=False, pypi=("obstore>=0.8,<1", "boto3>=1.40,<2")),
-    Client("duckdb", test_duckdb, pypi=DUCKDB),
+    Client("duckdb", test_duckdb, is_patient=False, pypi=DUCKDB),
     Client(
         "deltalake", DELTA_LAKE.test, DELTA_LAKE.endure, is_patient=False, pypi=("deltalake>=1.1,<2", "pyarrow>=20")
     ),
