@@ -1,6 +1,6 @@
 /** Short notes at the bottom of the page, and dialogs: what happened, what can be undone, what has to be confirmed. */
 
-import { ApiError } from "./api.js";
+import { ApiError, withoutLogin } from "./api.js";
 import { fill, h, multiline } from "./element.js";
 import { editable } from "./fields.js";
 import { icon } from "./icons.js";
@@ -57,16 +57,19 @@ export function noteFailure(error) {
  * @param {boolean} [options.isDanger]
  * @param {boolean} [options.isResult] it shows what was done; there is nothing to cancel
  * @param {boolean} [options.staysOpen] it can be submitted again and again
+ * @param {boolean} [options.isHeld] neither Cancel, Escape nor going back closes it while `read` runs, or while it is a result
  * @param {() => boolean} [options.hasChanges] whether Escape would discard work
  * @param {() => T | Promise<T>} options.read may throw ApiError: the dialog stays, with the message
  * @returns {Promise<T | null>}
  */
-export function ask({ title, content, submit, isDanger = false, isResult = false, staysOpen = false, hasChanges, read }) {
+export function ask({ title, content, submit, isDanger = false, isResult = false, staysOpen = false, isHeld = false, hasChanges, read }) {
   return new Promise((resolve) => {
     /** @type {T | null} */
     let result = null;
     const problem = h("p", { class: "bad", role: "alert" });
     const button = h("button", { class: isDanger ? "danger" : "primary", type: "submit" }, submit);
+    const holds = () => isHeld && result === null && (isResult || button.disabled);
+    const close = () => (holds() ? fill(problem, isResult ? `Press ${submit} when you have saved it.` : "The request is sent. Wait for the node's reply.") : dialog.close());
     const onsubmit = async (/** @type {Event} */ event) => {
       event.preventDefault();
       const hadFocus = document.activeElement === button;
@@ -83,25 +86,58 @@ export function ask({ title, content, submit, isDanger = false, isResult = false
         if (hadFocus && dialog.open && document.activeElement === document.body) button.focus();
       }
     };
-    const cancel = !isResult && h("button", { type: "button", onclick: () => dialog.close() }, staysOpen ? "Close" : "Cancel");
+    const cancel = !isResult && h("button", { type: "button", onclick: close }, staysOpen ? "Close" : "Cancel");
     const form = h("form", { onsubmit, oninput: () => fill(problem) }, h("h1", {}, title), ...content, problem, h("div", { class: "actions" }, cancel, button));
     const oncancel = (/** @type {Event} */ event) => {
-      if (!hasChanges?.()) return;
+      if (!holds() && !hasChanges?.()) return;
       event.preventDefault();
-      fill(problem, "There are unsaved changes. Cancel discards them.");
+      if (holds()) close();
+      else fill(problem, "There are unsaved changes. Cancel discards them.");
     };
     const dialog = h("dialog", { "aria-label": title, oncancel }, form);
     // What the dialog is about is not on the page that the browser goes back to.
-    const close = () => dialog.close();
-    addEventListener("popstate", close);
+    const closed = new AbortController();
+    addEventListener("popstate", close, closed);
+    if (isHeld) addEventListener("beforeunload", (event) => holds() && event.preventDefault(), closed);
     dialog.addEventListener("close", () => {
-      removeEventListener("popstate", close);
+      // Browsers let no page refuse a second Escape.
+      if (holds()) return dialog.showModal();
+      closed.abort();
       dialog.remove();
       resolve(result);
     });
     document.body.append(dialog);
     dialog.showModal();
   });
+}
+
+/** @param {unknown} error of a change @returns {string} why it may have been made all the same; "" if it was refused */
+export function doubtAbout(error) {
+  if (!(error instanceof ApiError)) return "";
+  return error.status >= 500 ? error.message : error.status === 0 && error.code !== "request_invalid" ? "No reply came." : "";
+}
+
+/**
+ * Like `ask`, for a request whose reply has a secret that is shown only once. Nothing but "Done" takes it off the screen.
+ *
+ * @template T
+ * @param {object} options
+ * @param {string} options.title @param {(HTMLElement | string)[]} options.content @param {string} options.submit
+ * @param {boolean} [options.isDanger] @param {() => boolean} [options.hasChanges] @param {() => Promise<T>} options.read
+ * @param {string} [options.lost] what may have happened if the reply is lost, and what to do about it
+ * @param {(made: T) => {title: string, content: (HTMLElement | string)[]}} options.show returns the dialog that has the secret
+ * @returns {Promise<T | null>} after "Done"
+ */
+export async function askForSecret({ read, lost = "It may have been done all the same.", show, ...dialog }) {
+  const explain = (/** @type {any} */ error) => Promise.reject(doubtAbout(error) ? new ApiError(`${doubtAbout(error)} ${lost}`, error.status, error.code) : error);
+  /** @type {T | null} */
+  let made = null;
+  // The session may end meanwhile. A refused request would then load the login, and take the secret off the screen.
+  await withoutLogin(async () => {
+    made = await ask({ ...dialog, isHeld: true, read: () => Promise.resolve(read()).catch(explain) });
+    if (made) await ask({ ...show(made), submit: "Done", isResult: true, isHeld: true, read: () => true });
+  });
+  return made;
 }
 
 /**

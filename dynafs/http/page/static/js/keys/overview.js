@@ -10,12 +10,12 @@ import { s3Footer } from "../endpoints.js";
 import { field, textInput } from "../fields.js";
 import { ago, counted, moment } from "../format.js";
 import { icon } from "../icons.js";
-import { ask, command, confirmByTyping, note } from "../notes.js";
+import { ask, askForSecret, command, confirmByTyping, note } from "../notes.js";
 import { chips, chooseGroups, choosePolicies } from "../teams/names.js";
 import { expiryButtons, expiryFields, lockoutWarning, stateOf } from "./expiry.js";
 import { filteredList, itemRow, rowButtons, showList } from "./list_view.js";
 import { rightsFields } from "./rights_fields.js";
-import { showSecret } from "./secret.js";
+import { lostSecret, secretDialog } from "./secret.js";
 
 /** How many service accounts the question about revoking their parent names. */
 const ACCOUNTS_NAMED = 10;
@@ -112,8 +112,8 @@ async function makeKey(draw) {
   const id = textInput({ placeholder: "generated" });
   const expiry = expiryFields(0);
   const fields = rightsFields();
-  const made = await ask({
-    title: "New key", submit: "Make key",
+  await askForSecret({
+    title: "New key", submit: "Make key", lost: lostSecret("key"), show: secretDialog,
     content: [h("div", { class: "side-by-side" }, field("Name", name), field("Id (optional)", id)), ...fields.content, ...expiry.content],
     read: () => {
       const { scope, rights, cluster } = fields.read();
@@ -121,7 +121,7 @@ async function makeKey(draw) {
       return call("POST", "/v1/keys", { json });
     },
   });
-  if (made) await Promise.all([showSecret(made), draw()]);
+  await draw();
 }
 
 /** @param {Key} key @param {Key[]} keys */

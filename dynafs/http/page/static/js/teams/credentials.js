@@ -3,14 +3,17 @@
 import { isExpired, keyUrl, nameOf } from "../access/grants.js";
 import { PolicyEditor } from "../access/policy_editor.js";
 import { ACCOUNT_EXAMPLES } from "../access/policy_examples.js";
-import { beginSession, call, pathOnNode, saveIfUnchanged, withoutLogin } from "../api.js";
+import { beginSession, call, pathOnNode, saveIfUnchanged } from "../api.js";
 import { fill, h, setTitle } from "../element.js";
 import { breadcrumb, choice, editable, field } from "../fields.js";
 import { icon } from "../icons.js";
 import { expiryFields, stateOf } from "../keys/expiry.js";
 import { filteredList, itemRow, rowButtons } from "../keys/list_view.js";
-import { showSecret } from "../keys/secret.js";
-import { ask, confirmByTyping, note, noteFailure } from "../notes.js";
+import { lostSecret, secretDialog } from "../keys/secret.js";
+import { ask, askForSecret, confirmByTyping, doubtAbout, note, noteFailure } from "../notes.js";
+
+/** As many as a node draws. */
+const SECRET_SIZE_BYTES = 30;
 
 /** @param {string} id */
 const accountUrl = (id) => `/v1/accounts/${encodeURIComponent(id)}`;
@@ -44,14 +47,16 @@ function selfService(key) {
 async function rotate(key, path) {
   const { id } = await call("GET", "/v1/session");
   const text = `The present secret is refused within 5 seconds, and so are its sessions and the links it signed.${key.parent ? "" : " Service accounts keep working."}`;
-  const read = () => call("POST", `${path}/secret`, { json: {} });
-  // The old cookie may end. A refused request would then load the login, and take the new secret off the screen.
-  await withoutLogin(async () => {
-    const made = await ask({ title: `New secret for ${nameOf(key)}`, content: [h("p", {}, text)], submit: "Replace secret", isDanger: true, read });
-    if (!made) return;
-    const login = id === key.id && beginSession("/v1/session", { id, secret: made.secret }).catch(() => note("Log in again with the new secret", { lasts_ms: 12000 }));
-    await Promise.all([showSecret(made), login]);
-  });
+  const read = async () => {
+    // The page draws the secret, so that it can show it even if the reply is lost. The old one may be gone by then.
+    const secret = btoa(String.fromCharCode(...crypto.getRandomValues(new Uint8Array(SECRET_SIZE_BYTES)))).replaceAll("+", "-").replaceAll("/", "_");
+    const doubt = await call("POST", `${path}/secret`, { json: { secret } }).then(() => "", (error) => doubtAbout(error) || Promise.reject(error));
+    const refused = () => void (doubt || note("Log in again with the new secret", { lasts_ms: 12000 }));
+    const login = id === key.id && (await beginSession("/v1/session", { id, secret }).catch(refused));
+    const notes = doubt && !login ? [`${doubt} The secret may or may not have been replaced by this one. Keep both until you have tried them.`] : [];
+    return { key: { ...key, notes }, secret };
+  };
+  await askForSecret({ title: `New secret for ${nameOf(key)}`, content: [h("p", {}, text)], submit: "Replace secret", isDanger: true, read, show: secretDialog });
 }
 
 /** @param {string} parent @param {AbortSignal} signal */
@@ -64,8 +69,9 @@ function accountsSection(parent, signal) {
   const nothing = h("p", { class: "soft" }, "None yet. A service account is a key for a program. It may do at most what its parent may do, and ends with it.");
   const { filter, body, draw } = filteredList("Filter accounts", load, nothing);
   const make = async () => {
-    const made = await askTerms("New service account", "Make account", null, (terms) => call("POST", "/v1/accounts", { json: { ...terms, parent } }));
-    if (made) await Promise.all([showSecret(made), draw()]);
+    const form = termsForm(null, (terms) => call("POST", "/v1/accounts", { json: { ...terms, parent } }));
+    await askForSecret({ title: "New service account", submit: "Make account", ...form, lost: lostSecret("account"), show: secretDialog });
+    await draw();
   };
   void draw();
   const head = h("header", { class: "list-head" }, h("h2", {}, "Service accounts"), filter, h("button", { class: "primary", onclick: make }, icon("add"), "New account"));
@@ -88,7 +94,7 @@ function accountRow(account, draw) {
   const what = [h("strong", {}, name), h("code", { class: "soft" }, account.id), h("span", { class: "soft" }, account.description), h("span", { class: "facts soft" }, stateOf(account))];
   const [verb, picture] = account.is_disabled ? ["Enable", "play"] : ["Disable", "pause"];
   const actions = [
-    button("Edit", "edit", () => askTerms(`Edit ${name}`, "Save", account, change), "Edit"),
+    button("Edit", "edit", () => ask({ title: `Edit ${name}`, submit: "Save", ...termsForm(account, change) }), "Edit"),
     button("New secret", "retry", () => rotate(account, accountUrl(account.id))),
     button(verb, picture, () => call("POST", address, { json: { is_disabled: !account.is_disabled } }), verb),
   ];
@@ -96,8 +102,8 @@ function accountRow(account, draw) {
   return itemRow(account.id, what, [reach], actions, button("", "remove", revoke, "Revoke"));
 }
 
-/** Only changed fields are sent. @param {string} title @param {string} submit @param {Key | null} account @param {(terms: object) => Promise<any>} save */
-function askTerms(title, submit, account, save) {
+/** Only changed fields are sent. @param {Key | null} account @param {(terms: object) => Promise<any>} save */
+function termsForm(account, save) {
   const name = editable(account?.name ?? "", { maxlength: 100, autofocus: true });
   const description = editable(account?.description ?? "", { maxlength: 256 });
   const expiry = expiryFields(account && isExpired(account) ? null : (account?.expires_unix_ms ?? 0));
@@ -109,5 +115,5 @@ function askTerms(title, submit, account, save) {
     return editor.save((policy) => save(editor.isChanged ? { ...terms, policy } : terms), "someone else has changed this account. Copy your policy, then open the account again.");
   };
   const content = [h("div", { class: "side-by-side" }, field("Name", name.input), field("Description", description.input), ...expiry.content), hint, editor.element];
-  return ask({ title, content, submit, hasChanges: () => editor.isChanged, read });
+  return { content, hasChanges: () => editor.isChanged, read };
 }
