@@ -52,6 +52,12 @@ class PublicAccessBlocked(Forbidden):
         super().__init__("admin", bucket, f"{switch} in the public access block of bucket {bucket} does not allow this")
 
 
+class LinkFull(DynafsError):
+    """A link for uploads has no room for this file; nothing was written. `left_bytes` says what it still takes."""
+
+    code = "link_full"
+
+
 class PolicyInvalid(RequestInvalid):
     """An access policy is malformed, too large, or uses something that is not supported; `path` names the place."""
 

@@ -11,6 +11,7 @@ Blame = Literal["nobody", "load", "cluster", "node"]
 _NOBODY = (
     access.Forbidden,
     access.KeyExists,
+    access.LinkFull,
     access.PolicyInUse,
     access.OriginRefused,
     access.ProviderUnavailable,

@@ -21,6 +21,7 @@ STATUS: dict[type[errors.DynafsError], int] = {
     errors.OriginRefused: 403,
     errors.Forbidden: 403,
     errors.QuotaExceeded: 403,
+    errors.LinkFull: 403,
     errors.KeyExists: 409,
     errors.PolicyInUse: 409,
     errors.FileChanged: 409,

@@ -48,7 +48,9 @@ class GatewayServices(RequestServices):
         self._serve(present)
         self._lived = LivedTime(self.clock, self._store, 0 if self.status.is_unused else self._last_run_ms)
         self.trash_control = TrashControl(self.ledgers, self.trash_rules, present, self.upgrade, self._lived.ago_ms)
-        self.revival = Revival(self.buckets, self.ledgers, self.public_access, self.access_keys, self.effective_keys)
+        self.revival = Revival(
+            self.buckets, self.ledgers, self.public_access, self.access_keys, self.effective_keys, self.links
+        )
         self.multipart = MultipartGateway(planner, self.uploads, self.open_uploads, self.clock)
         self.aliases = Aliases(self.records, self.committer, self.upgrade, self.buckets.own_quorum)
         self.imports = ImportGateway(

@@ -198,6 +198,7 @@ class HealingServices(GatewayServices):
             audit,
             pauses,
             self.deleted_buckets,
+            self.links,
         )
         passes = PassServices(
             self.buckets,

@@ -43,6 +43,7 @@ from dynafs.objects.catalog.file_acls import FileAclSwitch
 from dynafs.objects.catalog.key_changes import KeyChanges
 from dynafs.objects.catalog.key_records import KeyRecords
 from dynafs.objects.catalog.keyring import Keyring
+from dynafs.objects.catalog.links import Links
 from dynafs.objects.catalog.listing import ListingReader
 from dynafs.objects.catalog.listing_slots import ListingSlots
 from dynafs.objects.catalog.logouts import Logouts
@@ -323,6 +324,17 @@ class RequestServices(BasicServices):
         self.disk.observe(self.effective_keys.drop_all)
         self.roles = Roles(self.access_keys, records, self.upgrade)
         self.sessions = Sessions(self.effective_keys, self.upgrade, clock, self.settings.cluster.secret)
+        self.links = Links(
+            records,
+            changes,
+            self.effective_keys,
+            self.sessions,
+            settings,
+            self.upgrade,
+            clock,
+            self.clocks,
+            self.settings,
+        )
         self.logouts = Logouts(records, support, clock)
         self.public_access = PublicAccess(self.access_keys, buckets, clock, settings)
         self.bucket_access = BucketAccess(self.access_keys, buckets, clock)

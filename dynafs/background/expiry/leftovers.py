@@ -2,7 +2,7 @@
 
 These are the records of multipart uploads and their parts, and the stored outcomes of idempotent writes. Each node
 looks for them in its own index, and confirms their age at a quorum before it deletes them. The same goes for what
-is kept of deleted buckets, whose lifetime is that of their trash.
+is kept of deleted buckets, whose lifetime is that of their trash, and for links to folders.
 """
 
 from functools import partial
@@ -19,12 +19,14 @@ from dynafs.cluster.jobs.cluster_throttle import ClusterThrottle
 from dynafs.cluster.jobs.job import Job, JobRegistry
 from dynafs.cluster.membership.cluster import Cluster
 from dynafs.cluster.membership.peer_clocks import PeerClocks
+from dynafs.core.access.teams.records import LINK_PREFIX
 from dynafs.core.files import FileName, Version
-from dynafs.core.files.name import OUTCOMES_BUCKET, TRASH_STATE_BUCKETS, UPLOADS_BUCKET
+from dynafs.core.files.name import KEYS_BUCKET, OUTCOMES_BUCKET, TRASH_STATE_BUCKETS, UPLOADS_BUCKET
 from dynafs.core.quorum import QuorumPolicy
 from dynafs.errors import DynafsError, NotFound
 from dynafs.local.ports import Store
 from dynafs.objects.auditing.own_deletes import EXPIRE_UPLOAD, Expired, OwnDeletes
+from dynafs.objects.catalog.links import Links
 from dynafs.objects.contents.files import ReplicatedFiles
 from dynafs.objects.contents.outcomes import KEPT_S
 from dynafs.objects.multipart.upload_records import LIFETIME_S, unfinished_upload
@@ -56,6 +58,7 @@ class LeftoverKeeper:
         audit: OwnDeletes,
         pauses: Pauses,
         deleted: DeletedBuckets,
+        links: Links,
     ) -> None:
         """Register the job. `policy` gives the quorums of the internal records."""
         self._files = files
@@ -65,6 +68,7 @@ class LeftoverKeeper:
         self._audit = audit
         self._pauses = pauses
         self._deleted = deleted
+        self._links = links
         self.job = jobs.add("expiry", self._expire, INTERVAL_S, within_s=INTERVAL_S, frees_space=True)
         self._own = OwnFiles(cluster, store, self.job)
         self._pace = Pace(self.job, throttle, cluster.me, pauses)
@@ -84,8 +88,17 @@ class LeftoverKeeper:
                     await self._expire_in(bucket, after)
             for bucket in TRASH_STATE_BUCKETS:
                 await self._forget_in(bucket)
+            await self._expire_links()
         finally:
             self._pace.backlog.end_run()
+
+    async def _expire_links(self) -> None:
+        """Remove the expired links. A node that is responsible for no link asks no other."""
+        if any([page.files async for page in self._own.pages(KEYS_BUCKET, LINK_PREFIX, "")]):
+            try:
+                await self._links.remove_expired()
+            except DynafsError as error:
+                self.job.note(error)
 
     async def _forget_in(self, bucket: str) -> None:
         """Remove the records of deleted buckets that are no longer needed."""

@@ -9,6 +9,7 @@ clients).
 
 Each kind of stored record has its own type (`records`), and a change that is meant for another kind is refused
 (`kinds`). Requests are judged by an `AccessKey`, which is made of these records and never stored.
+A link to a folder is a record too, but no key (`links`).
 
 Alternatives: hashed secrets cannot verify signatures. Tokens that carry their rights (JWT) cannot be revoked before
 they expire.

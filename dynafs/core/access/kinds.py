@@ -6,6 +6,7 @@ from dynafs.core.access.records import (
     AnonymousRecord,
     GroupRecord,
     KeyRecord,
+    LinkRecord,
     PolicyRecord,
     ProviderRecord,
     RoleRecord,
@@ -21,6 +22,7 @@ _KINDS = {
     GroupRecord: "a group",
     PolicyRecord: "a named policy",
     ProviderRecord: "a provider",
+    LinkRecord: "a link",
 }
 
 

@@ -252,11 +252,50 @@ class ProviderRecord(_Record, frozen=True, kw_only=True):
     revoked: dict[bytes, int] = {}
 
 
+class LinkRecord(_Record, frozen=True, kw_only=True):
+    """A link to a folder, for visitors without a key. It is no key: `links` has its rules.
+
+    folder: empty for the whole bucket, else it ends with a slash.
+    bucket_id: tells its bucket from a later one of that name.
+    maker, maker_created_ms: the user who made it, which may be `token` or `sso:SUBJECT`; see `AccessKey.id_created_ms`.
+    made_with: the credential whose permissions it uses: a key, a service account, or ID.TOKEN of a session.
+    binding: a digest of what must stay the same in that credential.
+    total_bytes: what visitors may add. It is 0 in a link for downloads.
+    used_bytes, used_files: what they have added, with the uploads that are under way.
+    uploads: {random id: digest of its name} of those, the oldest first.
+    """
+
+    bucket: str
+    folder: str = ""
+    bucket_id: str = ""
+    expires_unix_ms: int = 0
+    secret_hash: bytes = b""
+    maker: str = ""
+    maker_name: str = ""
+    maker_created_ms: int = 0
+    made_with: str = ""
+    binding: bytes = b""
+    total_bytes: int = 0
+    used_bytes: int = 0
+    used_files: int = 0
+    uploads: dict[bytes, bytes] = {}
+
+    @property
+    def name(self) -> str:
+        """Its id as users see it."""
+        return self.id.partition(":")[2]
+
+    @property
+    def kind(self) -> Literal["download", "upload"]:
+        """What its visitors do."""
+        return "upload" if self.total_bytes else "download"
+
+
 #: The kinds that share the ids of keys.
 KeyRecord = UserRecord | AccountRecord | RoleRecord | AnonymousRecord
 #: The kinds that have a secret.
 SealedRecord = UserRecord | AccountRecord | RoleRecord | ProviderRecord
-AccessRecord = KeyRecord | GroupRecord | PolicyRecord | ProviderRecord
+AccessRecord = KeyRecord | GroupRecord | PolicyRecord | ProviderRecord | LinkRecord
 
 
 def _parsed(policy: str, *, from_minio: bool) -> Policy | None:

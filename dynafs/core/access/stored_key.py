@@ -16,13 +16,14 @@ from dynafs.core.access.records import (
     AnonymousRecord,
     Grantee,
     GroupRecord,
+    LinkRecord,
     PolicyRecord,
     ProviderRecord,
     RoleRecord,
     UserRecord,
 )
 from dynafs.core.access.rights import BucketRight, ClusterRight
-from dynafs.core.access.teams.records import GROUP_PREFIX, POLICY_PREFIX
+from dynafs.core.access.teams.records import GROUP_PREFIX, LINK_PREFIX, POLICY_PREFIX
 
 
 class _Stored(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -57,6 +58,19 @@ class _Stored(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     changed_unix_ms: int = 0
     expects_removal: bool = False
     purge: tuple[str, ...] = ()
+    bucket: str = ""
+    folder: str = ""
+    bucket_id: str = ""
+    secret_hash: bytes = b""
+    maker: str = ""
+    maker_name: str = ""
+    maker_created_ms: int = 0
+    made_with: str = ""
+    binding: bytes = b""
+    total_bytes: int = 0
+    used_bytes: int = 0
+    used_files: int = 0
+    uploads: dict[bytes, bytes] = {}
 
 
 _DEFAULTS = asdict(_Stored(id=""))
@@ -96,6 +110,8 @@ def _kind_of(stored: _Stored) -> type[AccessRecord]:
         return GroupRecord
     if stored.id.startswith(POLICY_PREFIX):
         return PolicyRecord
+    if stored.id.startswith(LINK_PREFIX):
+        return LinkRecord
     if stored.id == ANONYMOUS_ID:
         return AnonymousRecord
     if stored.provider is not None:

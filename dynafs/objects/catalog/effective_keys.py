@@ -16,6 +16,7 @@ from dynafs.core.access.key import FIRST_KEY_NAME, MINIO_ROLE_NAME, ROOT_KEY
 from dynafs.core.access.records import AccessRecord, AccountRecord, UserRecord
 from dynafs.core.access.session import SessionKey
 from dynafs.core.access.teams.effective import effective_key
+from dynafs.core.access.teams.records import LINK_PREFIX
 from dynafs.errors import Forbidden, Unauthorized
 from dynafs.local.ports import Clock
 from dynafs.objects.catalog import access_keys
@@ -90,6 +91,8 @@ class EffectiveKeys:
         self._parts.clear()
 
     def _on_change(self, record_id: str) -> None:
+        if record_id.startswith(LINK_PREFIX):  # each upload of a visitor changes it
+            return
         self._parts.note_change(record_id)
         # Any key may refer to the record. The others are put together again without a read.
         self._cache.clear()

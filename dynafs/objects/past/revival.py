@@ -35,6 +35,7 @@ from dynafs.objects.catalog import blocked_encryption, keyring
 from dynafs.objects.catalog.access_keys import AccessKeys
 from dynafs.objects.catalog.buckets import Buckets
 from dynafs.objects.catalog.effective_keys import EffectiveKeys
+from dynafs.objects.catalog.links import Links
 from dynafs.objects.catalog.public_access import PublicAccess
 from dynafs.objects.past.deleted_buckets import DeletedBucket
 from dynafs.objects.past.ledgers import Ledgers
@@ -62,6 +63,7 @@ class Revival(NamedTuple):
     public: PublicAccess
     keys: AccessKeys
     effective_keys: EffectiveKeys
+    links: Links
 
     async def name_for(self, deleted: DeletedBucket, wanted: str | None) -> tuple[str, bool]:
         """Return the name under which a bucket comes back, and whether it is back there already.
@@ -105,6 +107,8 @@ class Revival(NamedTuple):
 
     async def make(self, deleted: DeletedBucket, name: str) -> None:
         """Create the bucket under a name that has passed `check`. Raises BucketExists if another has been quicker."""
+        if await self._record(name) is None:
+            await self.links.revoke_all(name)  # it gets its former id, under which they would work again
         with suppress(BucketExists):
             await self.buckets.make(name, deleted.policy, _settings(deleted, name))
         record = await self._record(name)

@@ -18,9 +18,10 @@ from dynafs.core.access.records import (
 )
 from dynafs.errors import RequestInvalid
 
-#: Groups and named policies are stored like keys, under ids that no key can have.
+#: Groups, named policies and links are stored like keys, under ids that no key can have.
 GROUP_PREFIX = "group:"
 POLICY_PREFIX = "policy:"
+LINK_PREFIX = "link:"
 UID_SIZE_BYTES = 12
 TEAM_NAME_SIZE_MAX = 128
 DESCRIPTION_SIZE_MAX = 256
@@ -57,12 +58,12 @@ def policy_id(name: str) -> str:
 
 
 def kind_of(record_id: str) -> str:
-    """Return `group`, `policy` or `key`."""
-    return record_id.partition(":")[0] if record_id.startswith((GROUP_PREFIX, POLICY_PREFIX)) else "key"
+    """Return `group`, `policy`, `link` or `key`."""
+    return record_id.partition(":")[0] if record_id.startswith((GROUP_PREFIX, POLICY_PREFIX, LINK_PREFIX)) else "key"
 
 
 def name_of(record_id: str) -> str:
-    """Return the name of a group or a policy, or the id of a key."""
+    """Return the name of a group, a policy or a link, or the id of a key."""
     return record_id if kind_of(record_id) == "key" else record_id.partition(":")[2]
 
 
