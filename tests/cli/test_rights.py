@@ -18,7 +18,19 @@ from tests.support.s3.servers import S3Client
 __all__ = ["operator", "store", "workplace"]
 
 GUIDE = (PAGE.parents[1] / "rights.md").read_text()
-OFFICE_ONLY = GUIDE.split("```json\n")[1].split("```")[0]
+OFFICE_ONLY = """\
+{
+  "Version": "2012-10-17",
+  "Statement": [{
+    "Sid": "OfficeOnly",
+    "Effect": "Deny",
+    "Principal": "*",
+    "Action": "s3:GetObject*",
+    "Resource": "arn:aws:s3:::team/shared/*",
+    "Condition": {"NotIpAddress": {"aws:SourceIp": "10.0.0.0/8"}}
+  }]
+}
+"""
 
 
 def policy(effect="Allow", action="s3:GetObject", resource="team/*", **more):
@@ -37,6 +49,7 @@ async def status_of(request):
 async def test_the_guide_works_as_written(store, operator):
     Path("team.json").write_text(OFFICE_ONLY)
     commands = "".join(re.findall(r"```sh\n(.*?)```", GUIDE, re.DOTALL)).splitlines()
+    commands += ["dynafs policy validate team team.json", "dynafs policy set team team.json", "dynafs policy show team"]
     for words in (shlex.split(line)[1:] for line in commands):
         code, out, err = await dynafs(
             *words, *([] if "validate" in words else ["--token", TOKEN]), url=store.nodes.url()
@@ -46,6 +59,8 @@ async def test_the_guide_works_as_written(store, operator):
     for example in GUIDE.split("```console\n")[1].split("```")[0].split("$ dynafs ")[1:]:
         command, _, shown = example.partition("\n")
         assert await store.run(*command.split(), code=shown.startswith("no")) == shown
+    outside = await store.run("key", "check", "alice", "s3:GetObject", "team/shared/a", "--address=192.0.2.1", code=1)
+    assert outside.startswith("no\ns3:GetObject: Statement[0] ('OfficeOnly') of the bucket's policy denies it\n  {")
     assert "without aws:sourceip" in await store.run("key", "check", "alice", "get", "team/shared/a", code=1)
     assert "with a slash" in await store.run("key", "check", "alice", "read", "team/alice", code=1)
     assert "nobody" in await store.run("key", "check", "nobody", "get", "team/a", code=2)

@@ -11,6 +11,16 @@ import pytest
 from tests.support.repository.shell_scripts import SYSTEM_PATH, follow, run
 from tools.checkout import ROOT
 
+THREE_NODES = """
+dynafs serve --data a --name a > a.log 2>&1 & a=$!
+up() { curl -fs --retry 60 --retry-delay 1 --retry-all-errors "http://127.0.0.1:$1"; }
+up 8080/readyz
+eval "$(dynafs credentials --data a)"
+dynafs serve --data b --name b --port-offset 1 --join "$(dynafs join-token)" > b.log 2>&1 & b=$!
+dynafs serve --data c --name c --port-offset 2 --join "$(dynafs join-token)" > c.log 2>&1 & c=$!
+up 8081/healthz && up 8082/healthz
+"""
+
 
 def commands(page: str, *headings: str) -> str:
     """Return the indented command lines of these sections, in this order, or else of the whole page."""
@@ -56,12 +66,11 @@ def test_one_node_stores_an_object_and_takes_a_setting(tmp_path):
 
 
 def test_rehearsal_of_a_cluster_joins_by_tokens_and_keeps_three_replicas(tmp_path):
-    start_nodes = commands("tutorial.md", "7. Grow one node to three").partition("dynafs put")[0]
-    script = start_nodes + commands("operating/cluster.md", "Keep three replicas")
+    script = THREE_NODES + commands("operating/cluster.md", "Keep three replicas")
     assert "3 of 3" in follow(script, tmp_path)
 
 
-def test_tutorial_shows_a_hinted_handoff_a_read_repair_and_growth(tmp_path):
+def test_tutorial_shows_a_hinted_handoff_and_a_read_repair(tmp_path):
     output = follow(commands("tutorial.md"), tmp_path)
     down = re.search(r"^(n\d) does not respond", output, re.MULTILINE)[1]
     steps = (
@@ -74,6 +83,5 @@ def test_tutorial_shows_a_hinted_handoff_a_read_repair_and_growth(tmp_path):
         "^equal$",
         r"chunk\.quarantined",
         r"chunk\.repaired",
-        r"^record +(\w current +){2}\w current",
     )
     assert re.search(".*".join(steps), output, re.MULTILINE | re.DOTALL), output

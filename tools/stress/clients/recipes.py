@@ -3,7 +3,8 @@
 from pathlib import Path
 
 PAGES = Path(__file__).parents[3] / "dynafs/docs/clients"
-#: The page and the heading of each recipe.
+SCRIPTS = Path(__file__).parent / "scripts"
+#: The page and the heading of each recipe. One that only teaches a client's own commands is not in the manual.
 RECIPES = {
     "aws": ("tools", "AWS CLI"),
     "rclone": ("tools", "rclone"),
@@ -12,7 +13,7 @@ RECIPES = {
     "s5cmd": ("tools", "s5cmd"),
     "curl": ("tools", "curl"),
     "mounts": ("tools", "Mounts"),
-    "versions": ("tools", "Versions and locks"),
+    "versions": (str(SCRIPTS / "versions"), "Versions and locks"),
     "boto3": ("libraries", "boto3"),
     "javascript": ("libraries", "AWS SDK for JavaScript"),
     "minio-python": ("libraries", "MinIO SDK for Python"),

@@ -7,6 +7,24 @@ from tools.stress.clients.shell import Shell, blocks
 
 #: What the page names without an example, and the other shapes of lifecycle rules.
 MORE_RESOURCES = """
+resource "aws_s3_bucket_lifecycle_configuration" "photos" {
+  bucket = aws_s3_bucket.photos.id
+  rule {
+    id     = "expire-drafts"
+    status = "Enabled"
+    filter { prefix = "drafts/" }
+    expiration { days = 30 }
+  }
+}
+
+resource "aws_s3_object" "cat" {
+  bucket = aws_s3_bucket.photos.id
+  key    = "cat.jpg"
+  source = "photos/cat.jpg"
+  etag   = filemd5("photos/cat.jpg")
+  tags   = { animal = "cat" }
+}
+
 resource "aws_s3_bucket_cors_configuration" "photos" {
   bucket = aws_s3_bucket.photos.id
   cors_rule {
