@@ -15,7 +15,6 @@ from tests.support.s3.servers import SECRET, S3Client
 
 __all__ = ["operator", "store", "workplace"]
 
-pytestmark = pytest.mark.everyday
 
 #: Only under MinIO's rules does this Deny cover old versions.
 STATEMENTS = [statement("Allow", "s3:*", "*"), statement("Deny", ["s3:GetObject", "s3:DeleteObject"], "human/*")]

@@ -11,7 +11,6 @@ from tests.support.cli.specs import SECRET, connect, operator, store, workplace
 
 __all__ = ["operator", "store", "workplace"]
 
-pytestmark = pytest.mark.everyday
 
 OTHER = "another-secret-of-the-website"
 BASE = "[spec]\nformat = 6\n[buckets.photos]\n"
@@ -38,6 +37,7 @@ async def withdraw(store, operator, way, key_id="app"):
 
 
 @pytest.mark.parametrize("way", WAYS)
+@pytest.mark.everyday
 async def test_apply_names_a_withdrawn_secret_and_does_the_rest(store, operator, way):
     await store.apply(FILE + ACCOUNT)
     await withdraw(store, operator, way)

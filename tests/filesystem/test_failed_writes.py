@@ -13,8 +13,6 @@ import pytest
 
 import dynafs
 
-pytestmark = pytest.mark.everyday
-
 #: (mode, compression)
 KINDS = [("wb", None), ("w", None), ("wb", "gzip"), ("w", "gzip"), ("w", "bz2"), ("wb", "zip")]
 
@@ -69,6 +67,7 @@ def test_parts_that_were_sent_are_not_put_together(fs, folder):
     assert fs.cat_file(folder) == b"old"
 
 
+@pytest.mark.everyday
 def test_file_that_is_never_closed_is_not_stored(file):
     with pytest.warns(RuntimeWarning, match="never closed"):
         file.open().write(file.new)

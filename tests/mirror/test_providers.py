@@ -103,7 +103,6 @@ async def test_target_that_keeps_the_old_version_current_is_an_error(here, bucke
         assert "keeps an older one current" in errors(await mirror(f"here:{bucket}", location, code=1))["k"]
 
 
-@pytest.mark.everyday
 async def test_writes_that_are_reordered_later_fail_the_pass_and_the_next_repairs_them(here, bucket, hosted):
     store = Backblaze()
 
@@ -173,7 +172,6 @@ async def test_proxy_that_packs_on_request_is_not_asked_to(here, there, bucket):
     assert (accepted, await there.contents(bucket)) == ({"identity"}, await here.contents(bucket))
 
 
-@pytest.mark.everyday
 @pytest.mark.parametrize("next_tags", [Google.NEXT_TAGS, Google.NEXT_TAGS[:1]])
 async def test_restore_from_generations_gets_every_page_in_order(here, bucket, hosted, next_tags):
     histories = {"k": "abcd", "l": "a", "m": "abc-", "n": "a-"}

@@ -74,7 +74,6 @@ async def test_rest_of_a_public_policy_is_copied_without_the_option(here, there,
     assert [one["Effect"] for one in json.loads(text)["Statement"]] == ["Deny"]
 
 
-@pytest.mark.everyday
 @pytest.mark.parametrize("way", ["policy", "acl", "grant", "object acls"])
 async def test_public_target_is_refused_and_left_as_it_is(here, there, bucket, way):
     for store in (here, there):
@@ -205,7 +204,6 @@ async def test_listing_does_not_become_reading(here, there, bucket, source, righ
     assert (changes(report), notes(report)) == ({}, "")
 
 
-@pytest.mark.everyday
 async def test_acl_in_another_store_stays_and_closes_with_the_sources(here, there, bucket):
     await here.create(bucket)
     await here.write(bucket, "a")

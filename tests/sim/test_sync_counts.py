@@ -23,7 +23,6 @@ from tests.support.simulated.round_trips import PATHS, delete, prepare, put, sec
 from tools.bench.counted_cluster import with_cluster
 
 SYNC_S = 0.01
-pytestmark = pytest.mark.everyday
 
 
 def sdk_put(cluster, path, condition, bucket="demo"):

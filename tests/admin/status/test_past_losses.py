@@ -9,8 +9,6 @@ from dynafs.cluster.membership.disk_history import STATE_FACT
 from tests.support.lost_nodes import request, wait_for
 from tests.support.waiting import until
 
-pytestmark = pytest.mark.everyday
-
 
 async def boot(cluster):
     await cluster.start()

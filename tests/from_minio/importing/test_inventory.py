@@ -22,8 +22,6 @@ from dynafs.from_minio.volume import Volume, sweep, xl_meta
 from dynafs.from_minio.volume.xl_tree import XlTree
 from tests.support.xl_volumes import TIME_S, VERSIONING, XlVolume, _container, pack
 
-pytestmark = pytest.mark.everyday
-
 KEYS = ["a", "a/b", "a/b/c", "a__XLDIR__", "d/e", "d/f", "d/g/h", "i", "j", "k"]
 OLD_FUNCTIONS = {"coalesce", "count", "length", "max", "min", "substr", "sum", "total"}
 

@@ -36,7 +36,6 @@ from tests.support.xl_volumes import (
 from tools.stress.migration.old_formats import CONTAINERS, FsVolume, rewrite_containers
 
 __all__ = ["store"]
-pytestmark = pytest.mark.everyday
 ENCRYPTED = {"X-Minio-Internal-Server-Side-Encryption-Sealed-Key": b"a2V5"}
 
 
@@ -91,6 +90,7 @@ async def test_what_the_import_has_left_out_is_kept(store, volume):
     assert ((await store.remove(DELETE))[0], everything(volume)) == (0, [])
 
 
+@pytest.mark.everyday
 async def test_what_clients_have_deleted_or_replaced_is_listed_and_kept(store, volume):
     volume.make_bucket("dropped")
     volume.put(USER, IDENTITY)

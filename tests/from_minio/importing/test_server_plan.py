@@ -13,7 +13,6 @@ from dynafs.from_minio.importing.server_plan import Root, ServerPlan, ServerReco
 from dynafs.from_minio.volume import Volume
 from tests.support.minio_config import READ, account, attached, group, policy, sealed, settings, user, volume_with
 
-pytestmark = pytest.mark.everyday
 ROOT = Root("root", "first-password")
 NEW_ROOT = Root("root", "second-password")
 ANN = user("ann") | attached("users/ann", "readwrite")

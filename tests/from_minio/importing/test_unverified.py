@@ -13,7 +13,6 @@ from tests.support.stored_files import flip
 from tests.support.xl_volumes import TIME_S, VERSIONING, A, B, XlVolume, files_in_buckets
 
 __all__ = ["store"]
-pytestmark = pytest.mark.everyday
 LARGE = bytes(range(256)) * 2000
 
 
@@ -48,6 +47,7 @@ async def interrupt(store, monkeypatch, drive, count=0):
         assert "run this again" in (await store.remove())[1]
 
 
+@pytest.mark.everyday
 async def test_version_in_the_trash_is_not_in_the_store(store, volume):
     await store.take_over(volume.drives)
     async with store.client() as client:

@@ -15,8 +15,6 @@ from tests.support.policy_documents import key_document, statement
 from tests.support.team_nodes import SECRET, in_office, reads
 from tests.support.team_records import admin_statement, minio_document
 
-pytestmark = pytest.mark.everyday
-
 NEW_SECRET = "another secret of a client"
 
 

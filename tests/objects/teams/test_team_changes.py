@@ -14,7 +14,6 @@ from dynafs.objects.catalog import access_keys
 from dynafs.objects.teams.accounts import AccountTerms
 from tests.support.waiting import until
 
-pytestmark = pytest.mark.everyday
 SECRET = "a secret of a client"
 
 
@@ -57,6 +56,7 @@ async def test_disabled_group_keeps_its_deny_and_loses_its_allow(nodes):
     assert await may(second, "alice", Action.PUT_FILE)
 
 
+@pytest.mark.everyday
 async def test_service_account_follows_its_parent_and_ends_with_it(nodes):
     first, second = nodes
     alice = (await first.effective_keys.find("alice")).key

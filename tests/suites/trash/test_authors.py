@@ -16,7 +16,7 @@ from tests.support.contract.write_requests import ALL, Attempt, native
 from tests.support.history import current, moment
 from tests.support.s3.servers import TOKEN
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.everyday]
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 WRITER = {"*": ["read", "write"]}
 
 

@@ -18,8 +18,6 @@ from tests.support.trash_world import KEEP_S, with_trash
 from tests.support.versioned_world import BUCKET
 from tests.support.world_steps import run_job, stage_of
 
-pytestmark = pytest.mark.everyday
-
 
 async def listed(services):
     return [one.trash.bucket_id for one in (await services.deleted_buckets.page("", b"", 100))[0]]

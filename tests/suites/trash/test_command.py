@@ -16,7 +16,6 @@ from tests.support.local_cluster import shares_cluster
 from tests.support.recovery.references import QUICK, SINGLE
 from tests.support.waiting import until
 
-pytestmark = pytest.mark.everyday
 TOKEN = "a-token-for-these-tests-only"
 DAY_S = 86_400
 

@@ -10,7 +10,6 @@ from dynafs.objects.past.control import ERASED_PATHS_MAX
 from tests.support.trash_world import KEEP_S, TrashBucket
 from tests.support.versioned_world import run_with_bucket
 
-pytestmark = pytest.mark.everyday
 DAY_MS = 86_400_000
 LARGE = bytes(range(256)) * 20
 
@@ -69,6 +68,7 @@ async def test_lengthening_brings_nothing_back_and_claims_no_more_than_was_kept(
 
 
 @controlled()
+@pytest.mark.everyday
 async def test_shortening_erases_only_what_is_older_and_for_good(bucket):
     await bucket.discard("old")
     await asyncio.sleep(100)

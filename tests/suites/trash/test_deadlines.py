@@ -18,8 +18,6 @@ from dynafs.sim.environment.caps import capped
 from tests.support.trash_world import TrashBucket
 from tests.support.versioned_world import name_of, run_with_bucket
 
-pytestmark = pytest.mark.everyday
-
 KIB = 1 << 10
 DISK = 100 * KIB
 KEEP_S = 24.0

@@ -18,7 +18,7 @@ from tests.support.local_cluster import shares_cluster
 from tests.support.policy_documents import document, key_document, statement
 from tests.support.s3.servers import TOKEN, native, refusal, shared_server
 
-pytestmark = [shares_cluster, pytest.mark.everyday]
+pytestmark = shares_cluster
 OBJECTS = {"d/large": bytes(range(256)) * 1200, "secret/plan": b"plan", "small": b"second"}
 
 

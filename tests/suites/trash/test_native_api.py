@@ -11,7 +11,7 @@ from dynafs.client import DynafsClient, Prefix
 from tests.support.history import code_of, current, moment
 from tests.support.local_cluster import shares_cluster
 
-pytestmark = [shares_cluster, pytest.mark.everyday]
+pytestmark = shares_cluster
 LARGE = bytes(range(256)) * 1200
 
 

@@ -23,7 +23,7 @@ from tests.support.history import code_of, current, moment
 from tests.support.local_cluster import LocalCluster, shares_cluster
 from tests.support.s3.servers import SINGLE, TOKEN
 
-pytestmark = [shares_cluster, pytest.mark.everyday]
+pytestmark = shares_cluster
 PATHS = ("open/a", "secret/a")
 NAMES = {"listed", "deleted", "versions", "file versions"}
 CONTENTS = {"read", "by id", "metadata"}
@@ -141,6 +141,7 @@ async def scene(node, request):
     return await node.scene(is_versioned=request.param == "versioned")
 
 
+@pytest.mark.everyday
 async def test_only_an_admin_of_that_bucket_reaches_it(node, scene):
     bucket = scene.bucket
     admin = await node.user({bucket: ["admin"]})

@@ -15,8 +15,6 @@ from dynafs.sim.environment.caps import capped
 from tests.support.trash_world import KEEP_S, TrashBucket
 from tests.support.versioned_world import BUCKET, run_with_bucket
 
-pytestmark = pytest.mark.everyday
-
 KIB = 1 << 10
 LIMIT_MIN = 32 * KIB
 DISK = 1000 * KIB
@@ -116,6 +114,7 @@ async def assert_undone(bucket, at_ms, good):
 
 
 @pytest.mark.parametrize(("nodes", "count", "size_bytes"), [(3, 40, 2 * KIB), (3, 60, 1), (6, 3, 30 * KIB)])
+@pytest.mark.everyday
 def test_deleting_all_of_a_bucket_that_was_just_filled_can_be_undone(nodes, count, size_bytes):
     async def test(bucket):
         await bucket.fill(count, size_bytes)

@@ -3,8 +3,6 @@
 import asyncio
 import random
 
-import pytest
-
 from dynafs.core.files.trash.ledger import Cuts
 from dynafs.core.ring import file_hash
 from dynafs.core.ring.change import Change
@@ -18,7 +16,6 @@ from dynafs.sim.scenarios.stage import Stage, chunk_count, resume_jobs, rot_all
 from tests.support.trash_world import TrashBucket
 from tests.support.versioned_world import BUCKET, name_of, run_with_bucket
 
-pytestmark = pytest.mark.everyday
 LARGE = random.Random(1).randbytes(3000)
 RESTORED = {"deleted": "restored", "replaced": "restored"}
 #: Longer than tombstones are kept.

@@ -24,7 +24,6 @@ from dynafs.sim.client import Target
 from tests.support.trash_world import TrashBucket, as_key, with_trash
 from tests.support.versioned_world import BUCKET, name_of, run_with_bucket
 
-pytestmark = pytest.mark.everyday
 BODIES = {"small": b"secret", "large": random.Random(1).randbytes(3000)}
 SSE_C = Encryption(bytes(32))
 OLD_KEY, NEW_KEY = "01" * 32, "02" * 32

@@ -9,7 +9,6 @@ from tests.support.other_stores import installed_program
 from tests.support.s3.minio_admin import message, refused
 from tests.support.s3.servers import SECRET, refusal
 
-pytestmark = pytest.mark.everyday
 URL = "http://127.0.0.1:9/a/b?c=d"
 
 

@@ -19,7 +19,7 @@ from tests.support.s3.raw_requests import Raw, signed
 from tests.support.s3.servers import SECRET, TOKEN
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.everyday, pytest.mark.usefixtures("no_refusal_delay")]
+pytestmark = pytest.mark.usefixtures("no_refusal_delay")
 DENIED = (403, "AccessDenied")
 OTHER_SECRET = "another-secret-of-the-tests"
 OPERATOR = Caller(AccessKey(id="operator", rights=("operate",)), "operator")
@@ -42,6 +42,7 @@ async def session_of(server, key_id):
     return Admin(server.url, made["AccessKeyId"], made["SecretAccessKey"], made["SessionToken"])
 
 
+@pytest.mark.everyday
 async def test_no_route_serves_a_stranger_a_link_or_a_key_without_self_service(server, derived):
     keys = server.cluster.nodes["n1"].services.access_keys
     for name in ROUTES:

@@ -5,7 +5,7 @@ import pytest
 from tests.support.s3.minio_admin import policy, refused
 from tests.support.s3.servers import SECRET
 
-pytestmark = [pytest.mark.everyday, pytest.mark.usefixtures("no_refusal_delay")]
+pytestmark = pytest.mark.usefixtures("no_refusal_delay")
 INVALID = 400, "XMinioAdminInvalidArgument"
 READ = policy("s3:GetObject")
 APP = {"accessKey": "app", "secretKey": SECRET}

@@ -15,12 +15,13 @@ from tests.support.s3.minio_admin import Admin, policy, refused
 from tests.support.s3.raw_requests import Raw
 from tests.support.s3.servers import SECRET
 
-pytestmark = [pytest.mark.everyday, pytest.mark.usefixtures("no_refusal_delay")]
+pytestmark = pytest.mark.usefixtures("no_refusal_delay")
 OTHER_SECRET = "another-secret-of-the-tests"
 WRITE = {"Statement": {"Resource": "arn:aws:s3:::own/*", "Action": "s3:PutObject", "Effect": "Allow"}}
 WRITE["Version"] = "2012-10-17"
 
 
+@pytest.mark.everyday
 async def test_a_user_gets_and_loses_permissions(root, can):
     await root.policy_add("write", policy=WRITE)
     assert json.dumps(await root.policy_info("write")) == json.dumps(WRITE)

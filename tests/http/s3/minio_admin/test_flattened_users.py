@@ -9,7 +9,7 @@ from dynafs.core.access.records import UserRecord
 from tests.support.s3.minio_admin import message, policy
 from tests.support.s3.servers import SECRET
 
-pytestmark = [pytest.mark.everyday, pytest.mark.usefixtures("no_refusal_delay")]
+pytestmark = pytest.mark.usefixtures("no_refusal_delay")
 KEYS = {
     "ann": {"name": "MinIO: user"},
     "ann-ci": {"name": "MinIO: service account of ann", "username": "ann"},

@@ -22,8 +22,6 @@ from tests.support.policy_documents import ARN, document, statement
 from tests.support.s3.minio_admin import ROOT
 from tests.support.s3.servers import SECRET
 
-pytestmark = pytest.mark.everyday
-
 BUCKETS = ["jobs", "own", "web-logs"]
 
 
