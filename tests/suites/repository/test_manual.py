@@ -37,7 +37,7 @@ def test_guide_opens_with_commands(path: Path) -> None:
 def test_page_names_no_release(path: Path) -> None:
     text = path.read_text()
     if path == ROOT / "README.md":
-        text = text.replace("1.1.0 passed", "")  # a result of an outside suite holds for the release that ran it
+        text = text.replace("1.2.0 passed", "")  # a result of an outside suite holds for the release that ran it
     assert releases_named_in(text) == [], "that belongs into reference/upgrade-notes.md"
 
 
