@@ -45,7 +45,7 @@ ORDERLY_REQUESTS = """(() => {
         const change = () => send(address, options);
         return afterClick(reads.size && !options.keepalive ? readsEnded().then(change) : change());
     };
-    for (const name of ["json", "text"]) {
+    for (const name of ["json", "text", "blob"]) {
         const body = Response.prototype[name];
         Response.prototype[name] = function () { return read(body.call(this)); };
     }

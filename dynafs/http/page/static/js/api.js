@@ -2,6 +2,8 @@
  * Calls of the public HTTP API, which anything else can make, too; /openapi.json describes it.
  */
 
+import { LIMITS, noteNoReply, watchRequest } from "./liveness.js";
+
 /** The path below which a proxy serves the node, such as "/minio", or "". Otherwise the console uses the node's own paths. */
 export const ROOT = new URL("../../../..", import.meta.url).pathname.slice(0, -1);
 
@@ -29,18 +31,14 @@ export class ApiError extends Error {
   }
 }
 
-/** @type {Set<(isReachable: boolean) => void>} */
-const watchers = new Set();
+const MAY_BE_DONE = "The change may have been made all the same; check before you repeat it.";
 
-/** @param {(isReachable: boolean) => void} watcher called with each change of whether the node replies */
-export function onReachable(watcher) {
-  watchers.add(watcher);
+/** @param {string} method @returns {ApiError} for a request whose response did not come, or not all of it */
+export function noReply(method) {
+  return new ApiError(`This node does not reply.${isRead(method) ? "" : ` ${MAY_BE_DONE}`}`, 0, "unreachable");
 }
 
-/** @param {boolean} isReachable */
-function report(isReachable) {
-  for (const watcher of watchers) watcher(isReachable);
-}
+const isRead = (/** @type {string} */ method) => method === "GET" || method === "HEAD";
 
 /** @type {() => void} */
 let onUnauthorized = () => {};
@@ -66,10 +64,12 @@ export async function withoutLogin(work) {
  * @property {BodyInit} [body]
  * @property {Record<string, string>} [headers]
  * @property {AbortSignal} [signal]
+ * @property {(text: string) => void} [ontext] takes the body of a stream piece by piece; the node has to send pings
  */
 
 /**
- * Send a request and return its response. Throws ApiError unless the status is 2xx or 3xx.
+ * Send a request and return its response, once all of it is here. Throws ApiError unless the status is 2xx or 3xx, and at the
+ * time limits of `liveness.js`.
  *
  * @param {string} method
  * @param {string} path percent-encoded
@@ -77,26 +77,46 @@ export async function withoutLogin(work) {
  * @returns {Promise<Response>}
  */
 export async function send(method, path, options = {}) {
-  const { json, headers = {}, signal } = options;
+  const { json, headers = {}, signal, ontext } = options;
   const body = json === undefined ? options.body : JSON.stringify(json);
   // The id of a key can have slashes. With this header, a node refuses the request if a proxy has decoded them.
   const [bare] = path.split("?");
   /** @type {Record<string, string>} */
   const exact = bare.includes("%2F") ? { "X-Dynafs-Path": bare } : {};
+  const watch = watchRequest(ontext ? LIMITS.stream : isRead(method) ? LIMITS.read : LIMITS.write, signal);
   let response;
   try {
-    response = await fetch(rooted(url(path, options.query)), { method, body, signal, headers: { ...consoleHeader(), ...FORMAT, ...exact, ...headers } });
+    const begun = await fetch(rooted(url(path, options.query)), { method, body, signal: watch.signal, headers: { ...consoleHeader(), ...FORMAT, ...exact, ...headers } });
+    response = await received(begun, watch.moved, ontext);
   } catch (error) {
-    if (signal?.aborted) throw error;
-    report(false);
-    throw new ApiError("This node does not reply. Nothing was lost; the page goes on when it is back.", 0, "unreachable");
+    signal?.throwIfAborted();
+    if (!(watch.signal.aborted || error instanceof TypeError)) throw error;
+    // A proxy may let everything through but streams.
+    if (!ontext) noteNoReply();
+    throw noReply(method);
+  } finally {
+    watch.end();
   }
-  report(true);
   if (response.ok || response.status === 300 || response.status === 304) return response;
-  const error = errorOf(response.status, await response.text().catch(() => ""), response.headers.get("X-Request-Id") ?? "");
+  const error = errorOf(response.status, await response.text(), response.headers.get("X-Request-Id") ?? "");
   error.message = sentence(error.message);
+  if (!isRead(method) && [502, 504].includes(response.status) && error.code === "internal_error") error.message += ` ${MAY_BE_DONE}`;
   if (response.status === 401) onUnauthorized();
   throw error;
+}
+
+/** Read a body to its end. @param {Response} response @param {() => void} moved @param {CallOptions["ontext"]} ontext */
+async function received(response, moved, ontext) {
+  moved();
+  if (!response.body || [204, 304].includes(response.status)) return response;
+  const transform = (/** @type {Uint8Array} */ piece, /** @type {TransformStreamDefaultController} */ next) => {
+    moved();
+    next.enqueue(piece);
+  };
+  const body = response.body.pipeThrough(new TransformStream({ transform }));
+  if (!ontext || !response.ok) return new Response(await new Response(body).blob(), response);
+  await body.pipeThrough(new TextDecoderStream()).pipeTo(new WritableStream({ write: ontext }));
+  return response;
 }
 
 const CONSOLE = "X-Dynafs-Console";
@@ -136,12 +156,7 @@ const FORMAT = { "X-Dynafs-Format": "2" };
  */
 export async function call(method, path, options) {
   const response = await send(method, path, options);
-  try {
-    return response.status === 204 ? null : await response.json();
-  } catch (error) {
-    if (!(error instanceof TypeError)) throw error;
-    throw new ApiError("The node's reply broke off.", 0, "unreachable");
-  }
+  return response.status === 204 ? null : response.json();
 }
 
 /**

@@ -1,15 +1,17 @@
 /** Keeping a view up to date, while its page is in sight. */
 
-import { ApiError, rooted, url } from "./api.js";
+import { ApiError } from "./api.js";
 import { h } from "./element.js";
+import { setStale } from "./liveness.js";
 import { noteFailure } from "./notes.js";
+import { keepStream } from "./streams.js";
 
 /** How often a view asks by itself: times like "3 min ago" move on without any change. */
 const CALM_MS = 60_000;
 /** How often it asks while no events come. */
 const POLL_MS = 5000;
-/** A stream that ends is opened again by the browser; only a longer break is worth a word. */
-const BREAK_MS = 4000;
+/** While an update takes longer, the page says that it is stale. */
+const UPDATE_MS_MAX = 30_000;
 
 /**
  * Run an action now, and again whenever the node reports a change. While its events do not come, the view says so and asks
@@ -25,50 +27,34 @@ export function follow(action, watched, signal) {
     if ((await action()) === true) soon = setTimeout(() => document.hidden || signal.aborted || run(), POLL_MS);
   }, signal);
   const mark = h("span", { class: "soft", role: "status" }, "No live updates: asking every 5 s");
-  /** @type {EventSource | null} */
-  let source = null;
+  let inSight = new AbortController();
   let timer = 0;
   const wait = (/** @type {number} */ period_ms) => {
     clearInterval(timer);
     timer = setInterval(run, period_ms);
   };
-  const poll = () => {
-    if (signal.aborted || source?.readyState === EventSource.OPEN) return;
-    if (!mark.isConnected) {
-      document.querySelector(".view-head")?.append(mark);
-      wait(POLL_MS);
-      run();
-    }
+  const onBreak = (/** @type {ApiError} */ { code }) => {
+    // A node ends each stream after a few minutes.
+    if (code === "ended" || mark.isConnected) return;
+    document.querySelector(".view-head")?.append(mark);
+    wait(POLL_MS);
+    run();
   };
-  const connect = () => {
-    source?.close();
-    source = new EventSource(rooted(url("/v1/events", watched)));
-    source.addEventListener("change", run);
-    source.addEventListener("error", () => {
-      const isOver = source?.readyState === EventSource.CLOSED;
-      setTimeout(poll, isOver ? 0 : BREAK_MS);
-      // After an error response the browser does not try again.
-      if (isOver) setTimeout(() => source?.readyState === EventSource.CLOSED && connect(), POLL_MS);
-    });
-    source.addEventListener("open", () => {
-      if (!mark.isConnected) return;
-      mark.remove();
-      wait(CALM_MS);
-      run();
-    });
+  const onEvent = (/** @type {Record<string, string>} */ { data }) => {
+    if (mark.isConnected) wait(CALM_MS);
+    mark.remove();
+    if (data) run();
   };
   const begin = () => {
-    if (document.hidden) {
-      end();
-      return;
-    }
-    connect();
+    end();
+    if (document.hidden || signal.aborted) return;
+    inSight = new AbortController();
+    void keepStream("/v1/events", watched, onEvent, onBreak, inSight.signal);
     wait(CALM_MS);
     run();
   };
   const end = () => {
-    source?.close();
-    source = null;
+    inSight.abort();
     clearInterval(timer);
     mark.remove();
   };
@@ -86,12 +72,15 @@ export function pollQuietly(action, signal) {
 }
 
 /**
- * Return a function that runs an action, and once more if it is called meanwhile.
+ * Return a function that runs an action, and once more if it is called meanwhile. The page is stale while the action fails or
+ * takes long.
  *
  * @param {() => Promise<void>} action @param {AbortSignal} signal @returns {() => void}
  */
 function oneAtATime(action, signal) {
-  let isFirst = true;
+  let updated = "";
+  const doubt = (/** @type {string} */ why) => signal.aborted || setStale(run, `${updated ? `This page is as of ${updated}` : "This page is not loaded yet"}. ${why}`);
+  signal.addEventListener("abort", () => setStale(run, ""));
   let isRunning = false;
   let isWanted = false;
   const run = async () => {
@@ -100,13 +89,17 @@ function oneAtATime(action, signal) {
     isRunning = true;
     while (isWanted && !signal.aborted) {
       isWanted = false;
+      const late = setTimeout(doubt, UPDATE_MS_MAX, "The node is slow to answer.");
       try {
         await action();
+        updated = new Date().toLocaleTimeString();
+        setStale(run, "");
       } catch (error) {
-        // A node that does not reply is shown above the page; any other failure is shown once.
-        if (isFirst || !(error instanceof ApiError)) noteFailure(error);
+        if (error instanceof ApiError && error.status !== 401) doubt(error.message);
+        else noteFailure(error);
+      } finally {
+        clearTimeout(late);
       }
-      isFirst = false;
     }
     isRunning = false;
   };

@@ -1,9 +1,9 @@
-/** The frame around every view: where one can go, as whom one is here, and whether the node replies. */
+/** The frame around every view: where one can go, as whom one is here, and whether the page is stale. */
 
-import { onReachable, rooted } from "./api.js";
 import { watchVerdict } from "./cluster/health.js";
-import { fill, h } from "./element.js";
+import { fill, h, redraw } from "./element.js";
 import { icon } from "./icons.js";
+import { liveness, whyStale } from "./liveness.js";
 import { shelf } from "./notes.js";
 
 const PLACES = [
@@ -15,9 +15,6 @@ const PLACES = [
   ["credentials", "Credentials", "/ui/credentials"],
   ["targets", "Webhooks", "/ui/targets"],
 ];
-
-/** How often a node that does not reply is asked again. */
-const RETRY_MS = 2000;
 
 /**
  * @typedef {object} Shell
@@ -50,7 +47,8 @@ export function makeShell(isAllowed, onback) {
   const banners = h("div", { class: "banners" }, verdict);
   const frame = h("div", { class: "shell" }, banners, nav, view, tray, shelf);
   document.body.prepend(frame);
-  watchNode(banners, onback);
+  warnWhileStale(banners);
+  liveness.addEventListener("back", onback);
   const askVerdict = links.has("cluster") ? watchVerdict(verdict) : null;
   let current = "";
   return {
@@ -75,22 +73,14 @@ export function makeShell(isAllowed, onback) {
   };
 }
 
-/** @param {HTMLElement} banners @param {() => void} onback called when a node that did not reply is back */
-function watchNode(banners, onback) {
-  const text = "This node does not reply. What is on the page may be old; it goes on when the node is back.";
-  const banner = h("div", { class: "banner", role: "alert" }, icon("warning"), text);
-  const look = async () => {
-    const isBack = await fetch(rooted("/healthz")).then((response) => response.ok, () => false);
-    if (!isBack) {
-      setTimeout(look, RETRY_MS);
-      return;
-    }
-    banner.remove();
-    onback();
-  };
-  onReachable((isReachable) => {
-    if (isReachable || banner.isConnected) return;
-    banners.append(banner);
-    setTimeout(look, RETRY_MS);
+/** While this banner is there, the style sheets withdraw every all-clear. @param {HTMLElement} banners */
+function warnWhileStale(banners) {
+  const banner = h("div", { class: "banner stale", role: "alert" });
+  liveness.addEventListener("stale", () => {
+    const reason = whyStale();
+    // A screen reader reads each change.
+    redraw(banner, icon("warning"), h("span", {}, reason));
+    if (!reason) banner.remove();
+    else if (!banner.isConnected) banners.append(banner);
   });
 }

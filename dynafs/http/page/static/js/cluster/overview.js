@@ -46,12 +46,7 @@ export function showCluster({ view, signal }) {
     // No event reports a change on a removed node, or the progress of an import.
     return verdict.background.length > 0 || Boolean(verdict.import_progress) || former.some((/** @type {{state: string}} */ one) => one.state !== "unknown");
   };
-  /** An all-clear must not stay on a page that can no longer confirm it. @param {unknown} error */
-  const withdraw = (error) => {
-    body.querySelector(".removed-nodes")?.remove();
-    throw error;
-  };
-  follow(() => draw().catch(withdraw), { watch: "cluster" }, signal);
+  follow(draw, { watch: "cluster" }, signal);
 }
 
 /** @param {any} status @param {Incoming[]} incoming */

@@ -3,8 +3,9 @@
  * survives the restart of a node; fetch() does not report how much of a body was sent, XMLHttpRequest does.
  */
 
-import { ApiError, call, consoleHeader, errorOf, fileUrl, hasStatus, rooted } from "../api.js";
+import { call, consoleHeader, errorOf, fileUrl, hasStatus, noReply, rooted } from "../api.js";
 import { onlyOver } from "../files/unchanged.js";
+import { LIMITS, watchRequest } from "../liveness.js";
 import { newRequestKey, withRetries } from "../retries.js";
 import { forget, recall, remember } from "./unfinished.js";
 
@@ -122,13 +123,14 @@ export async function discard(bucket, path, file) {
 function put(address, body, signal, onprogress, headers = {}) {
   return new Promise((resolve, reject) => {
     const request = new XMLHttpRequest();
-    const abort = () => request.abort();
-    signal.addEventListener("abort", abort);
+    const watch = watchRequest(LIMITS.write, signal);
+    watch.signal.onabort = () => request.abort();
     request.open("PUT", rooted(address));
     for (const [name, value] of Object.entries({ ...consoleHeader(), ...headers })) request.setRequestHeader(name, value);
     request.upload.onprogress = (event) => onprogress(event.loaded);
+    request.upload.addEventListener("progress", watch.moved);
     request.onloadend = () => {
-      signal.removeEventListener("abort", abort);
+      watch.end();
       if (request.status === 201) resolve(request.responseText);
       else if (signal.aborted) reject(signal.reason);
       // The browser reports a file that has changed like a node that is down.
@@ -138,8 +140,8 @@ function put(address, body, signal, onprogress, headers = {}) {
   });
 }
 
-/** @param {XMLHttpRequest} request @returns {ApiError} */
+/** @param {XMLHttpRequest} request @returns {import("../api.js").ApiError} */
 function failure(request) {
-  if (!request.status) return new ApiError("The node did not reply. Try again when it is back.", 0, "unreachable");
+  if (!request.status) return noReply("PUT");
   return errorOf(request.status, request.responseText);
 }
