@@ -302,6 +302,7 @@ class RequestServices(BasicServices):
         settings = self.bucket_settings
         support = PolicySupport(self.cluster, self.consensus)
         records = self.key_records = KeyRecords(
+            self.cluster,
             self.records,
             self.committer,
             self.lister,

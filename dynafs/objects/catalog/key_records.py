@@ -4,11 +4,15 @@ All reads here are at a quorum, unless their name says otherwise, and raise Read
 """
 
 from collections.abc import Awaitable, Callable, Collection, Iterable
+from contextlib import suppress
 from typing import NamedTuple
 
+from dynafs.cluster.admission.tickets import next_turn
 from dynafs.cluster.coordinator.commit import UNSTAMPED, Committer
 from dynafs.cluster.coordinator.records import ReplicatedRecords
 from dynafs.cluster.jobs.tasks import gather_bounded
+from dynafs.cluster.membership.cluster import Cluster
+from dynafs.cluster.membership.patience import RECORD_READ_S
 from dynafs.cluster.replica.remade_keys import origin_after
 from dynafs.core.access.key import FIRST_KEY_NAME, PROBE_ID_PATTERN
 from dynafs.core.access.records import AccessRecord, AccountRecord, KeyRecord, UserRecord
@@ -24,13 +28,18 @@ from dynafs.core.files.name import KEYS_BUCKET
 from dynafs.core.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.core.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.core.quorum import ANY_COPY, QuorumPolicy
-from dynafs.errors import NotFound, ReadQuorumLost, RequestInvalid
+from dynafs.core.wire.messages.bulk import reply_rows
+from dynafs.core.wire.messages.records import ScanRecords
+from dynafs.core.wire.records import decode_record
+from dynafs.errors import DynafsError, NotFound, ReadQuorumLost, RequestInvalid
 from dynafs.local.peers.waking import Waking
 from dynafs.local.ports import Clock
 from dynafs.objects.catalog.cache_drops import CacheDrops
 from dynafs.objects.catalog.listing import ListingReader
 
 PAGE_KEYS = 1000
+#: Fewer changed records are read one by one, and more by scans with pages of this size.
+SCAN_KEYS = 256
 #: Records that one request reads or writes concurrently.
 RECORDS_AT_ONCE = 16
 
@@ -60,6 +69,7 @@ class KeyRecords:
 
     def __init__(
         self,
+        cluster: Cluster,
         records: ReplicatedRecords,
         committer: Committer,
         lister: ListingReader,
@@ -74,6 +84,7 @@ class KeyRecords:
 
         known_since_ms: returns the time before which this node may have missed keys. See `replica.remade_keys`.
         """
+        self._cluster = cluster
         self._records = records
         self._committer = committer
         self._lister = lister
@@ -160,10 +171,34 @@ class KeyRecords:
         """Return the stored records whose id has this prefix, in the order of their ids."""
         stamps = await self.stamps(prefix)
         known = {one: held for one, held in self._listed.items() if stamps.get(one) == held[0]}
+        known |= await self._scan({one: stamp for one, stamp in stamps.items() if one not in known})
         changed = await self.read_many([one for one in stamps if one not in known])
         known |= {one.id: (stamps[one.id], one) for one in changed}
         self._listed = {one: held for one, held in self._listed.items() if not one.startswith(prefix)} | known
         return [known[one][1] for one in stamps if one in known]
+
+    async def _scan(self, wanted: dict[str, Stamp]) -> dict[str, tuple[Stamp, AccessRecord]]:
+        """Return those of many records that some node holds with the stamps that a quorum has listed."""
+        found: dict[str, tuple[Stamp, AccessRecord]] = {}
+        cluster = self._cluster
+        for node in cluster.by_read_preference(tuple(cluster.view.nodes)):
+            missing = {_key_of(one): one for one in wanted if one not in found}
+            if len(missing) < SCAN_KEYS:
+                break
+            after: bytes | None = min(missing)[:-1]
+            end = max(missing)
+            with suppress(DynafsError):  # what this node does not give is read elsewhere
+                while after is not None and after < end:
+                    call = cluster.call(node, ScanRecords(after, SCAN_KEYS, "stored"), is_bulk=True)
+                    if await cluster.patience.wait({node: call}, RECORD_READ_S * SCAN_KEYS):
+                        break
+                    for key, data in reply_rows(call.result().body, "key and record"):
+                        version = decode_record(data).newest if key in missing else None
+                        if version and version.inline and version.stamp == wanted[missing[key]]:
+                            found[missing[key]] = version.stamp, decode_key(version.inline)
+                    after = call.result().message.after
+                    await next_turn()
+        return found
 
     async def write(
         self,
