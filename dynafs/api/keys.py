@@ -75,10 +75,14 @@ class Key(msgspec.Struct, frozen=True):
 
 
 class KeyUses(msgspec.Struct, frozen=True):
-    """When keys were last used. Nodes keep this in memory: a key that is missing was not used since `since_unix_ms`."""
+    """When keys were last used. Nodes keep this in memory: a key that is missing was not used since `since_unix_ms`.
+
+    unheard: the nodes that did not answer, so that uses there are missing.
+    """
 
     since_unix_ms: UnixMs
     last_unix_ms: dict[str, UnixMs]
+    unheard: list[str] = []
 
 
 class Keys(msgspec.Struct, frozen=True):

@@ -86,7 +86,8 @@ class KeyUsage:
         self._last_ms.pop(key_id, None)
         self._last_ms[key_id] = self._clock.wall_ms()
         if len(self._last_ms) > USED_KEYS_MAX:
-            del self._last_ms[next(iter(self._last_ms))]
+            # The key that is forgotten must not seem unused since the node's start.
+            self._since_ms = self._last_ms.pop(next(iter(self._last_ms)))
 
     async def ask(self) -> KeyUses:
         """Return the last uses at all nodes that answer."""
@@ -95,7 +96,8 @@ class KeyUsage:
         for one in asked.replies.values():
             for key_id, used_ms in one.last_unix_ms.items():
                 last_ms[key_id] = max(used_ms, last_ms.get(key_id, 0))
-        return KeyUses(max((one.since_unix_ms for one in asked.replies.values()), default=self._since_ms), last_ms)
+        since_ms = max((one.since_unix_ms for one in asked.replies.values()), default=self._since_ms)
+        return KeyUses(since_ms, last_ms, [*asked.failures])
 
 
 class NodeJobs:

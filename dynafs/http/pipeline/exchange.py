@@ -19,6 +19,7 @@ from dynafs.cluster.admission.scheduler import Scheduler
 from dynafs.cluster.admission.thread_share import ThreadShare
 from dynafs.cluster.admission.tickets import Metered
 from dynafs.cluster.coordinator.author import AUTHOR, Author
+from dynafs.core.access import ANONYMOUS_ID
 from dynafs.core.access.derived import DerivedKey
 from dynafs.core.files import FileName, Version
 from dynafs.errors import (
@@ -187,6 +188,10 @@ class Exchange:
             record.cut = CLIENT_LEFT
         if request.method == "HEAD":
             record.sent_bytes = 0
+        # Only a success counts, since a wrong key and the console's own files also come as the anonymous key.
+        caller = request.caller
+        if caller is not None and caller.key.id == ANONYMOUS_ID and record.subject.bucket and 0 < record.status < 400:
+            self._key_usage.note(ANONYMOUS_ID)
         if self._rates.is_on:
             self._rates.add_bytes(request.client.address, record.caller, record.received_bytes + record.sent_bytes)
         self.requests.add(record)
