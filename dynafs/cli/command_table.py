@@ -85,6 +85,7 @@ TASKS = {
         Entry("audit", "operating.audit:audit", "Search who changed, deleted or read what, on all nodes."),
         Entry("oidc", "operating.oidc:oidc_app", "Set up single sign-on: providers and roles."),
         Entry("policy", "policies.commands:bucket_policy_app", "Show and change the access policy of a bucket."),
+        Entry("who", "policies.who:who", "List everyone who can read, write or delete in a bucket or folder."),
         Entry("public", "policies.public:public_app", "List and close what requests without a key may do."),
         Entry("acl", "policies.acls:acl", "Make single objects private or public."),
         Entry("share", "files.share:share", "Print a link to one object that works without a key."),

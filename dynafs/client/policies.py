@@ -12,6 +12,7 @@ from dynafs.api.policies import (
     PolicyProblems,
     PolicyText,
 )
+from dynafs.api.who import Accessors
 from dynafs.client.keys import key_path
 from dynafs.client.requests.connection import Connection, encoded
 from dynafs.client.requests.urls import quoted
@@ -78,6 +79,10 @@ class PolicyCalls(Connection):
         values = {name: [given] if isinstance(given, str) else list(given) for name, given in (context or {}).items()}
         question = AccessQuestion(action, bucket, path, values)
         return await self.json("POST", f"{key_path(key_id)}/check", AccessAnswer, data=encoded(question))
+
+    async def who(self, bucket: str, path: str = "") -> Accessors:
+        """Return everyone who has access to a bucket, a folder or an object, and by what. Only operators may ask."""
+        return await self.json("GET", f"/v1/buckets/{quoted(bucket, 'bucket')}/who", Accessors, query={"path": path})
 
     async def access_at(self, bucket: str, path: str = "") -> PathAccess:
         """Return what this client may do with a file or in a folder, and which folders of the bucket it may list."""

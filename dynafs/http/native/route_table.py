@@ -83,6 +83,7 @@ from dynafs.api.teams import (
 from dynafs.api.trash import BucketTrash, BucketTrashes, EmptiedTrash, TrashChange, TrashEmptying
 from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPage, UploadPart
 from dynafs.api.versions import BucketVersioning, RestoreProgress, RestoreRequest, VersioningChange, VersionPage
+from dynafs.api.who import Accessors
 from dynafs.core.access import Action
 from dynafs.core.files.cors import Cors
 from dynafs.core.files.lifecycle import Lifecycle
@@ -144,6 +145,7 @@ from dynafs.http.native.operating.targets import TargetRoutes, target_name
 from dynafs.http.native.operating.teams import TeamRoutes, group_name, policy_name
 from dynafs.http.native.operating.trace import TraceRoutes
 from dynafs.http.native.operating.trust import TrustRoutes
+from dynafs.http.native.operating.who import WhoQuery, WhoRoutes
 from dynafs.http.native.outcomes import OutcomeRoutes, sent_key
 from dynafs.http.native.tags import TagRoutes
 from dynafs.http.native.uploads import UploadRoutes, part_name, upload_id
@@ -681,6 +683,12 @@ PUBLIC = Resource(PublicRoutes, (
           "End public access to a bucket", PublicClosure, 200, bucket_name, queries.ClosingQuery, others=_UNREADABLE),
 ))  # fmt: skip
 
+WHO = Resource(WhoRoutes, (
+    Route("GET", "/v1/buckets/{bucket}/who", Action.OPERATE, WhoRoutes.show,
+          "List everyone who has access to a bucket, folder or object", Accessors, 200, bucket_name, WhoQuery,
+          others=_UNREADABLE),
+))  # fmt: skip
+
 SPEC = Resource(SpecRoutes, (
     Route("GET", "/v1/spec", Action.OPERATE, SpecRoutes.export, "Export all buckets and keys", Spec),
     Route("POST", "/v1/spec/secrets", Action.EXPORT_SECRETS, SpecRoutes.export_secrets,
@@ -768,6 +776,7 @@ RESOURCES: tuple[Resource[Any], ...] = (
     RECLAIM, RULE_WAITS, TRASH, DELETED_BUCKETS,
     RECOVERY, NODES, AUDIT, JOBS, ENCRYPTION, INTROSPECTION, TEAMS, ACCOUNTS,
     EVENTS, KEYS, POLICIES, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS,
+    WHO,
     TAGS, ACLS, WEBSITE, TRACE, NOTIFICATIONS, TARGETS, OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,
 )  # fmt: skip
 #: {path: the path that it is another spelling of}

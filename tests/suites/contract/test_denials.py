@@ -148,6 +148,7 @@ FOR_OPERATORS = {
     "DELETE /v1/keys/{key}/policy", "POST /v1/keys/{key}/check", "POST /v1/join-tokens", "GET /v1/spec",
     "DELETE /v1/keys/{key}/sessions", "POST /v1/keys/{key}/secret", "GET /v1/trace",
     "POST /v1/spec/secrets", "POST /v1/spec", "GET /v1/public", "POST /v1/public/close",
+    "GET /v1/buckets/{bucket}/who",
     "GET /v1/targets", "PUT /v1/targets/{target}", "DELETE /v1/targets/{target}", "POST /v1/targets/{target}/test",
     "POST /v1/machines/{machine}/drain", "POST /v1/machines/{machine}/resume", "POST /v1/machines/{machine}/restart",
     "POST /v1/keys/{key}/disable", "POST /v1/keys/{key}/enable", "POST /v1/keys/{key}/policies",

@@ -27,12 +27,15 @@ class Origin(NamedTuple):
 
     subject: names the policy for people, with the group through which the key has it.
     only_denies: whether its Allows are left out, because that group is disabled.
+    policy, group: the names in `subject`, if it is a named policy.
     """
 
     subject: str
     text: str
     from_minio: bool = False
     only_denies: bool = False
+    policy: str = ""
+    group: str = ""
 
 
 class Decision(NamedTuple):

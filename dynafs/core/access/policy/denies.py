@@ -2,11 +2,11 @@
 
 import json
 import re
-from collections.abc import Iterator
 
 from dynafs.core.access.minio.documents import BucketStatement, read_bucket_policy
 from dynafs.core.access.minio.translation import texts_of
 from dynafs.core.access.policy.parser import ARN_START, VERSION, targets_of
+from dynafs.core.access.policy.patterns import rests_after
 
 #: A variable that stands for the name of the bucket, or for a part of it.
 _VARIABLE_IN_NAME = re.compile(r"^([^/$]*)\$\{\w[^}]*\}")
@@ -31,22 +31,6 @@ def _renamed(statement: BucketStatement, bucket: str, new_name: str) -> dict[str
     patterns = [one.removeprefix(ARN_START) for one in resources]
     if given.resource:
         patterns = [_VARIABLE_IN_NAME.sub(r"\1*", one) for one in patterns]  # which denies more, never less
-    renamed = {new_name + rest for one in patterns for rest in _rests(one, bucket)}
+    renamed = {new_name + rest for one in patterns for rest in rests_after(one, bucket)}
     applying = sorted(ARN_START + one for one in renamed if targets_of(one, new_name))
     return fields | {"Resource" if given.resource else "NotResource": applying or resources}
-
-
-def _rests(pattern: str, start: str) -> set[str]:
-    """Return the patterns of which one must match what follows `start` for the whole text to match."""
-    rests = {pattern}
-    for character in start:
-        rests = {rest for one in rests for rest in _after(one, character)}
-    return rests
-
-
-def _after(pattern: str, character: str) -> Iterator[str]:
-    if pattern.startswith("*"):
-        yield pattern
-        yield from _after(pattern.lstrip("*"), character)
-    elif pattern.startswith(("?", character)):
-        yield pattern[1:]

@@ -46,7 +46,7 @@ def evaluate(
         return decided_by("bucket_policy", found)
     if isinstance(key, DerivedKey) and (refusal := _beyond_limit(key, facts)):
         return refusal
-    return _granted(key, request, everyone, maker) or _allowed(facts, own, rules)
+    return _granted(key, request, everyone, maker) or allowed_by_policies(facts, own, rules)
 
 
 def facts_of(key: AccessKey, request: Request) -> ConditionFacts:
@@ -113,7 +113,8 @@ def _scope(key: AccessKey, request: Request) -> str | None:
     return None
 
 
-def _allowed(facts: ConditionFacts, own: Policy | None, rules: BucketRules) -> Decision:
+def allowed_by_policies(facts: ConditionFacts, own: Policy | None, rules: BucketRules) -> Decision:
+    """Decide a request that no Deny refuses and no grant allows."""
     action = facts.request.action
     policy = rules.policy
     if own and (found := own.allowing(facts)):

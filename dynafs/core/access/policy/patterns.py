@@ -4,7 +4,7 @@ The pieces between stars have fixed lengths, so taking the leftmost match of eac
 """
 
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property, lru_cache, partial
 
 from dynafs.core.access.policy.condition_keys import JWT, SINGLE_CLAIMS
@@ -56,7 +56,7 @@ def longest_literal(text: str) -> str:
 
 def substituted(text: str, user: User) -> str:
     """Return a text with its variables replaced."""
-    return "".join(_literal(symbol, user) for symbol in _SYMBOLS.findall(text))
+    return _NOT_LITERAL.sub(lambda found: _literal(found[0], user), text) if "${" in text else text
 
 
 def _literal(symbol: str, user: User) -> str:
@@ -66,28 +66,41 @@ def _literal(symbol: str, user: User) -> str:
     return user[at] if isinstance(user, tuple) else "" if at else user
 
 
+@lru_cache(maxsize=256)  # a pattern with a variable is parsed for each user
+def _parts(text: str) -> tuple[str, str, str]:
+    """Return a pattern up to its first wildcard, the rest, and its `longest_literal`."""
+    end = next((one.start() for one in _NOT_LITERAL.finditer(text) if one[0] in ("*", "?")), len(text))
+    return text[:end], text[end:], longest_literal(text)
+
+
 class Pattern:
     """One pattern with wildcards.
 
     head: the text before its first wildcard.
+    text: all of it, with the values of its variables.
     """
 
     def __init__(self, text: str, user: User = "") -> None:
         """Parse a pattern. `user` supplies the values of its variables, in which wildcards count as plain text."""
-        symbols = _SYMBOLS.findall(text)
-        end = next((at for at, symbol in enumerate(symbols) if symbol in ("*", "?")), len(symbols))
-        self.head = "".join(_literal(symbol, user) for symbol in symbols[:end])
-        self.is_exact = end == len(symbols)
-        self.is_prefix = set(symbols[end:]) == {"*"}
-        self.is_open_ended = symbols[-1:] == ["*"]
-        self._needle = longest_literal(text)
-        #: a regular expression for each character of each piece
-        self._pieces: list[list[str]] = [[]]
-        for symbol in symbols:
+        self._source = text
+        self._user = user
+        head, rest, self._needle = _parts(text)
+        self.head = substituted(head, user)
+        self.text = self.head + substituted(rest, user)
+        self.is_exact = not rest
+        self.is_prefix = bool(rest) and not rest.strip("*")
+        self.is_open_ended = rest.endswith("*")
+
+    @cached_property
+    def _pieces(self) -> list[list[str]]:
+        """A regular expression for each character of each piece."""
+        pieces: list[list[str]] = [[]]
+        for symbol in _SYMBOLS.findall(self._source):
             if symbol == "*":
-                self._pieces.append([])
+                pieces.append([])
             else:
-                self._pieces[-1] += "." if symbol == "?" else map(re.escape, _literal(symbol, user))
+                pieces[-1] += "." if symbol == "?" else map(re.escape, _literal(symbol, self._user))
+        return pieces
 
     @cached_property
     def _compiled(self) -> list[re.Pattern[str]]:
@@ -113,6 +126,10 @@ class Pattern:
 
     def may_extend(self, start: str) -> bool:
         """Return whether some longer text with this start matches."""
+        if not (start.startswith(self.head) or self.head.startswith(start)):
+            return False
+        if self.is_prefix:
+            return True
         first = self._pieces[0]
         if len(self._pieces) == 1 and len(first) <= len(start):
             return False
@@ -160,3 +177,21 @@ def per_user[T](texts: Sequence[str], compile_for: Callable[[Sequence[str], User
         return lru_cache(USERS_CACHED_MAX)(partial(compile_for, texts))
     compiled = compile_for(texts, "")
     return lambda _: compiled
+
+
+def rests_after(pattern: str, start: str) -> set[str]:
+    """Return the patterns of which one must match what follows `start` for the whole text to match."""
+    if "*" not in (head := pattern[: len(start)]) and "?" not in head:
+        return {pattern[len(start) :]} if head == start else set()
+    rests = {pattern}
+    for character in start:
+        rests = {rest for one in rests for rest in _after(one, character)}
+    return rests
+
+
+def _after(pattern: str, character: str) -> Iterator[str]:
+    if pattern.startswith("*"):
+        yield pattern
+        yield from _after(pattern.lstrip("*"), character)
+    elif pattern.startswith(("?", character)):
+        yield pattern[1:]

@@ -29,6 +29,7 @@ class Request:
 
     path: the file's path or the prefix of a listing. It is None in an early check, before the path is known.
     tags: the file's tags, or None until they have been read.
+    below: in an early check, what the path is known to begin with.
     """
 
     action: Action
@@ -37,6 +38,7 @@ class Request:
     context: RequestContext = NO_CONTEXT
     now_ms: int = 0
     tags: Mapping[str, str] | None = None
+    below: str = ""
 
     @property
     def is_early(self) -> bool:

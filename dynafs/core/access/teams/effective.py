@@ -83,7 +83,7 @@ def _origins(key: UserRecord, roster: Roster) -> Iterator[Origin]:
     seen: set[tuple[str, bool]] = set()
     for name, policy in roster.policies_of(key).items():
         seen.add((name, False))
-        yield Origin(f"the policy {name}", policy.policy, policy.from_minio)
+        yield Origin(f"the policy {name}", policy.policy, policy.from_minio, policy=name)
     for group_name, group in roster.groups_of(key).items():
         if group.is_disabled and group.from_minio:
             yield Origin(f"the rule for MinIO's disabled group {group_name}", _SUSPENSION, from_minio=True)
@@ -91,7 +91,7 @@ def _origins(key: UserRecord, roster: Roster) -> Iterator[Origin]:
             if (name, False) not in seen and (name, group.is_disabled) not in seen:
                 seen.add((name, group.is_disabled))
                 subject = f"the policy {name} of the {'disabled group' if group.is_disabled else 'group'} {group_name}"
-                yield Origin(subject, policy.policy, policy.from_minio, only_denies=group.is_disabled)
+                yield Origin(subject, policy.policy, policy.from_minio, group.is_disabled, name, group_name)
 
 
 def _cluster_rights(key: UserRecord, origins: tuple[Origin, ...]) -> tuple[tuple[ClusterRight, ...], str]:
