@@ -119,7 +119,9 @@ async def test_folder_is_shared_and_badges_follow_grant_and_policy(open_page, ex
     await press(page, "Access", "Change…")
     await page.get_by_label("Private").check()
     await press(page, "Save")
-    await expect(page.locator(".grantees")).not_to_contain_text("Everyone")
+    await expect(page.get_by_role("alert").last).to_contain_text(re.compile("still not private.*Website"))
+    await press(page, "Cancel")
+    await expect(page.locator(".grantees")).not_to_contain_text("public grant")
     await expect(page.locator(".access")).to_contain_text(re.compile("Public: everyone can download.*Website"))
 
 

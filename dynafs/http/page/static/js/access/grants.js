@@ -54,7 +54,7 @@ export async function changeGrant(id, change, scope, rights) {
   for (const text of notes) note(sentence(text), { lasts_ms: 12000 });
 }
 
-/** @param {Key} key @param {string} scope @param {string[]} rights @param {(() => Promise<void>) | null} onremoved null if it cannot be removed here */
+/** @param {{id: string}} key @param {string} scope @param {string[]} rights @param {(() => Promise<void>) | null} onremoved null if it cannot be removed here */
 export function grantChip(key, scope, rights, onremoved) {
   const text = `${scope === "*" ? "all buckets" : scope || "cluster"}: ${rights.join(", ")}`;
   const remove = () => changeGrant(key.id, "deny", scope, rights).catch(noteFailure).then(onremoved);
