@@ -122,7 +122,7 @@ ENTRIES = {entry.name: entry for entries in TASKS.values() for entry in entries}
 EVERYDAY = frozenset({
     "serve", "credentials", "status", "dev", "ls", "put", "get", "cp", "mv", "rm", "sync", "du", "mb", "rb", "quorum",
     "lifecycle", "versioning", "restore", "trash", "key", "share", "join-token", "logs", "ring", "space", "explain",
-    "scrub", "hints",
+    "scrub", "hints", "audit",
 })  # fmt: skip
 #: Set in a context's `meta` by `--help-all`.
 LISTS_ALL = "dynafs.lists_all"
