@@ -1,13 +1,41 @@
-"""msgspec rejects a value without saying which ones it takes. This finds them in the type."""
+"""The few values that a type takes: msgspec does not name them in its errors, and people spell them otherwise."""
 
 import json
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec import inspect
 
 _STEP = re.compile(r"\.(\w+)|\[(\d+|\.\.\.)\]")
 _PLACE = " - at `$"
+#: What a boolean may stand for. YAML, and so Helm, reads `on` and `off` without quotes as booleans.
+_SWITCHES = {"false": ("off", ""), "true": ("on", "enabled")}
+
+
+def meant_choice(value: object, choices: Iterable[object]) -> object:
+    """Return the choice that a value names in another case, or as a boolean. Without one, return the value."""
+    words = {one.lower(): one for one in choices if isinstance(one, str)}
+    given = str(value).lower()
+    return next((words[one] for one in (given, *_SWITCHES.get(given, ())) if one in words), value)
+
+
+def with_meant_choices(value: object, kind: inspect.Type) -> object:
+    """Return a value from a file, with `meant_choice` applied wherever its type has choices."""
+    kinds = list(_types_at(kind, ()))
+    if any(isinstance(one, inspect.StrType) for one in kinds):
+        return value
+    for one in kinds:
+        match one, value:
+            case inspect.StructType() | inspect.DictType(), dict():
+                inner = {name: _within(one, name) or inspect.AnyType() for name in value}
+                return {name: with_meant_choices(item, inner[name]) for name, item in value.items()}
+            case inspect.CollectionType(), list():
+                return [with_meant_choices(item, one.item_type) for item in value]
+            case inspect.LiteralType(), _:
+                value = meant_choice(value, one.values)
+            case inspect.EnumType(), _:
+                value = meant_choice(value, (member.value for member in one.cls))
+    return value
 
 
 def choices_hint(error: Exception, kind: object) -> str:

@@ -8,6 +8,7 @@ from typing import Annotated, Any, Literal, get_args, get_origin
 
 import msgspec
 
+from dynafs.api.choices import meant_choice
 from dynafs.api.durations import parse_duration
 from dynafs.api.sizes import parse_bytes_per_s, parse_size_bytes
 from dynafs.config.checks import check_sections
@@ -124,9 +125,7 @@ def _value(kind: Any, raw: object, where: str, problems: Problems) -> object:
     if isinstance(raw, int) and not -NUMBER_MAX <= raw <= NUMBER_MAX:
         problems.add(where, f"numbers go to {NUMBER_MAX}")
         return None
-    if get_origin(kind) is Literal and isinstance(raw, str) and raw.lower() in get_args(kind):
-        return raw.lower()
-    if get_origin(kind) is Literal and raw not in get_args(kind):
+    if get_origin(kind) is Literal and (raw := meant_choice(raw, get_args(kind))) not in get_args(kind):
         problems.add(where, f"use {' or '.join(map(json.dumps, get_args(kind)))}, not {excerpt(str(raw))}")
         return None
     try:

@@ -4,13 +4,14 @@ import os
 import re
 from collections.abc import Collection
 from datetime import datetime, time
+from functools import cache
 from itertools import count
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import msgspec
 
-from dynafs.api.choices import choices_hint
+from dynafs.api.choices import choices_hint, meant_choice, with_meant_choices
 from dynafs.api.durations import parse_days, parse_duration
 from dynafs.api.notifications import TargetSpec
 from dynafs.api.oidc import ProviderSpec, RoleSpec
@@ -45,6 +46,7 @@ _SOURCES = {
 }
 _PATH_PART = re.compile(r"\.(\w+)|\[(\d+)\]")
 _UNKNOWN = re.compile(r"Object contains unknown field `(.*)`", re.DOTALL)
+_type_info = cache(msgspec.inspect.type_info)
 
 
 class _ValueInvalid(Exception):
@@ -136,6 +138,7 @@ class SpecFile:
         for sources in _SOURCES.values():
             if len(rivals := [source for source in sources if source in table]) > 1:
                 self._refuse(at, f"set either {' or '.join(rivals)}")
+        table = cast("dict[str, Any]", with_meant_choices(table, _type_info(kind)))
         for field, value in table.items():
             if field not in known:
                 hint = "; a name with dots needs quotes" if isinstance(value, dict) else ""
@@ -192,8 +195,8 @@ def _plain(at: Place, field: str, value: Any) -> Any:
         return msgspec.json.encode(value).decode() if value else ""
     if field == "default_retention" and value == {}:
         return None
-    if field == "trash_keep" and value is False:
-        return "off"  # as Helm reads that word without quotes
+    if field == "trash_keep":
+        value = meant_choice(value, ("off", "default"))
     if field in ("lifecycle", "cors") and isinstance(value, list):
         rules = _with_ids(value) if field == "lifecycle" else value
         return [_plain((*at, index), field, rule) for index, rule in enumerate(rules)]
