@@ -47,6 +47,8 @@ PUBLIC_READS = "X-Dynafs-Public-Reads"
 PUBLIC_SCOPES = "X-Dynafs-Public-Scopes"
 #: In a listing of objects: `true` asks which of them are lost.
 FIND_LOST = "X-Dynafs-Find-Lost"
+#: In a change of a key, a group or a named policy: `true` refuses it if it would take `operate` from its sender.
+KEEP_OPERATE = "X-Dynafs-Keep-Operate"
 #: In a write that the client may repeat.
 IDEMPOTENCY_KEY = "Idempotency-Key"
 #: Beside it, "true" if nobody has chosen that mode: the bucket has it because of a public ACL.

@@ -49,6 +49,7 @@ class Key(msgspec.Struct, frozen=True):
     parent: set if it is a service account. Its `policy` then narrows the parent's permissions.
     accounts: the ids of its service accounts. They are reported when the key is shown alone.
     policy_rules: whose meaning `policy` has, if there is one. Only that of a service account can have MinIO's.
+    disabled_groups: present if some of its `groups` are disabled.
     """
 
     id: str
@@ -72,6 +73,7 @@ class Key(msgspec.Struct, frozen=True):
     description: str = ""
     accounts: tuple[str, ...] | UnsetType = UNSET
     policy_rules: Literal["amazon", "minio"] | UnsetType = UNSET
+    disabled_groups: tuple[str, ...] | UnsetType = UNSET
 
 
 class KeyUses(msgspec.Struct, frozen=True):

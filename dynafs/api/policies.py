@@ -5,6 +5,7 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
+from dynafs.api.keys import KeyId
 from dynafs.api.scalars import BucketName, Count, FilePath
 from dynafs.api.teams import Rules
 
@@ -23,11 +24,16 @@ class PolicyDraft(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
 
     bucket: the bucket that it is meant for, or empty for a key's policy.
     rules: those of the named policy that it is meant for. They are ignored with a bucket.
+    key, parent, named: the stored key, the parent of the new service account, or the named policy that it is meant for;
+        `named` is empty for a new one. With one of these, the policy is checked exactly as it is when it is stored.
     """
 
     policy: str
     bucket: BucketName | Literal[""] = ""
     rules: Rules = "amazon"
+    key: KeyId | None = None
+    parent: KeyId | None = None
+    named: str | None = None
 
 
 class PolicyProblem(msgspec.Struct, frozen=True):

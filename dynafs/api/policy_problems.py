@@ -41,7 +41,7 @@ def problems_of(
         else:
             parse_bucket_policy(text, bucket, mark, is_stored=is_stored)
     except PolicyInvalid as error:
-        return [_problem(error, text)]
+        return [problem_in(text, error)]
     return []
 
 
@@ -53,13 +53,14 @@ def locating(text: str | None) -> Iterator[None]:
     except PolicyInvalid as error:
         if not text:
             raise
-        problem = _problem(error, text)
+        problem = problem_in(text, error)
         located = PolicyInvalid(problem.message, problem.at, problem.line, problem.column)
         located.evidence["problems"] = msgspec.to_builtins([problem])
         raise located from None
 
 
-def _problem(error: PolicyInvalid, text: str) -> PolicyProblem:
+def problem_in(text: str, error: PolicyInvalid) -> PolicyProblem:
+    """Return an error of a policy with its place in the text."""
     line, column = (error.line, error.column) if error.line else _position(text, error.at)
     return PolicyProblem(error.reason, tuple(error.at), line, column)
 

@@ -37,6 +37,8 @@ class Session(msgspec.Struct, frozen=True):
         cannot tell now.
     parent, self_service: as in `Key`.
     has_trash: whether buckets can have a trash, which they get when the cluster's upgrade is finished.
+    actions: what grants, groups and policies allow it apart from any one bucket: dynafs:Inspect, dynafs:Operate,
+        dynafs:ManageKeys, s3:CreateBucket if for some name, and MinIO's admin actions on its own credentials.
     """
 
     id: str
@@ -51,3 +53,4 @@ class Session(msgspec.Struct, frozen=True):
     parent: str = ""
     self_service: bool = False
     has_trash: bool = False
+    actions: tuple[str, ...] = ()

@@ -34,6 +34,8 @@ class Group(msgspec.Struct, frozen=True):
     is_disabled: bool
     has_deny: bool
     from_minio: bool
+    disabled_members: tuple[str, ...] = ()
+    expired_members: tuple[str, ...] = ()
 
 
 class Groups(msgspec.Struct, frozen=True):

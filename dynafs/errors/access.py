@@ -89,6 +89,15 @@ class PolicyInUse(DynafsError):
         super().__init__(f"the policy {name} is attached to {name_list(holders)}; detach it first", name=name)
 
 
+class LocksOut(DynafsError):
+    """A change would take `operate` from its own sender, who has forbidden that with `X-Dynafs-Keep-Operate`."""
+
+    code = "locks_out"
+
+    def __init__(self) -> None:
+        super().__init__("this change would take the permission operate from the key that makes it")
+
+
 class IdentityTokenInvalid(Unauthorized):
     """An OpenID Connect token is malformed, or not signed by a configured provider for this cluster."""
 

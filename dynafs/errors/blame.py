@@ -12,6 +12,7 @@ _NOBODY = (
     access.Forbidden,
     access.KeyExists,
     access.LinkFull,
+    access.LocksOut,
     access.PolicyInUse,
     access.OriginRefused,
     access.ProviderUnavailable,

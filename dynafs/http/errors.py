@@ -23,6 +23,7 @@ STATUS: dict[type[errors.DynafsError], int] = {
     errors.QuotaExceeded: 403,
     errors.LinkFull: 403,
     errors.KeyExists: 409,
+    errors.LocksOut: 409,
     errors.PolicyInUse: 409,
     errors.FileChanged: 409,
     errors.LockNotEnabled: 409,

@@ -129,6 +129,7 @@ from dynafs.http.native.operating.introspection import IntrospectionRoutes, Logs
 from dynafs.http.native.operating.jobs import JobRoutes, job_name
 from dynafs.http.native.operating.joining import JoinRoutes
 from dynafs.http.native.operating.keys import KeyRoutes, key_id
+from dynafs.http.native.operating.lockouts import guarded
 from dynafs.http.native.operating.machines import MachineRoutes
 from dynafs.http.native.operating.nodes import NodeRoutes, node_name
 from dynafs.http.native.operating.oidc import LoginRoutes, ProviderRoutes, provider_name
@@ -774,8 +775,8 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, DELETES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, STATUS, RING, HEALING, CLOCKS, TRUST,
     RECLAIM, RULE_WAITS, TRASH, DELETED_BUCKETS,
-    RECOVERY, NODES, AUDIT, JOBS, ENCRYPTION, INTROSPECTION, TEAMS, ACCOUNTS,
-    EVENTS, KEYS, POLICIES, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS,
+    RECOVERY, NODES, AUDIT, JOBS, ENCRYPTION, INTROSPECTION, *map(guarded, (TEAMS, ACCOUNTS, KEYS, POLICIES)),
+    EVENTS, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS,
     WHO,
     TAGS, ACLS, WEBSITE, TRACE, NOTIFICATIONS, TARGETS, OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,
 )  # fmt: skip

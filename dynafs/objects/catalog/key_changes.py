@@ -41,6 +41,7 @@ from dynafs.core.access.withdrawals import Author
 from dynafs.core.wire import features
 from dynafs.errors import DynafsError, NotFound, OutcomeUnknown, Overloaded, PolicyInUse, PreconditionFailed
 from dynafs.objects.catalog.key_records import RECORDS_AT_ONCE, KeyRecords, Latest, missing
+from dynafs.objects.catalog.lockouts import check_lockout
 from dynafs.objects.catalog.policy_support import PolicySupport
 
 #: Times that a change is tried while others change the same record. It gets the further ones only for `ATTEMPTS_S_MAX`.
@@ -86,6 +87,7 @@ class KeyChanges:
             changed = change(found)
             if changed is None or changed == found:
                 break
+            await check_lockout(self._records, {record_id: changed})
             await self._admit(changed)
             if gives_way and _is_yielded(latest):
                 await asyncio.sleep(YIELD_S)
@@ -123,6 +125,7 @@ class KeyChanges:
                 return removed
             if check:
                 check(latest.record)
+            await check_lockout(self._records, {record_id: None})
             removed = latest.record
             with suppress(*_OVERTAKEN, NotFound):
                 await self._records.remove(removed, latest, is_conditional=check is not None, by=by)

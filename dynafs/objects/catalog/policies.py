@@ -191,6 +191,11 @@ class BucketPolicies:
                 raise
             return policy
 
+    async def check(self, bucket: str, document: str) -> None:
+        """Raise what `replace` would raise because of this policy: PolicyInvalid, PublicAccessBlocked, NotFound."""
+        policy = await self.compiled(bucket, document)
+        _Change(bucket, policy.text, None).checked(await self._settings.read(bucket))
+
     async def replace(
         self, bucket: str, document: str | bytes, only_if: WriteCondition | None = None, mark: Mark | None = None
     ) -> Policy:

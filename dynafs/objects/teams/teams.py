@@ -30,6 +30,7 @@ from dynafs.objects.catalog.access_keys import LIFETIME_S
 from dynafs.objects.catalog.expiring_cache import EXPIRED, ExpiringCache
 from dynafs.objects.catalog.key_changes import KeyChanges
 from dynafs.objects.catalog.key_records import PAGE_KEYS, RECORDS_AT_ONCE, KeyRecords, missing
+from dynafs.objects.catalog.lockouts import check_lockout
 from dynafs.objects.catalog.policies import policy_etag
 
 
@@ -177,6 +178,15 @@ class Teams:
         await self._records.require(group_id(name))
         await self.members(key_ids)
         await self._update_all(key_ids, lambda key: _without_group(key, name))
+
+    async def change_members(self, name: str, joining: Collection[str], leaving: Collection[str]) -> None:
+        """Add some keys to a group, and take others out. If one of these changes is refused, none is made."""
+        group = await self.references([group_id(name)])
+        joined = [replace(key, groups=key.groups | group) for key in await self.members(joining)]
+        left = [_without_group(key, name) for key in await self.members(leaving)]
+        await check_lockout(self._records, {key.id: key for key in (*joined, *left)})
+        await self.add_members(name, joining)
+        await self.remove_members(name, leaving)
 
     async def change_policies(
         self, holder_id: str, *, attach: Iterable[str] = (), detach: Iterable[str] = (), detaches_others: bool = False

@@ -1,19 +1,24 @@
 """Policies of buckets and keys, and questions about what a key may do."""
 
+from contextlib import suppress
+
 from aiohttp import web
 
 from dynafs.api.headers import POLICY_RULES
-from dynafs.api.policies import AccessQuestion, PathAccess, PolicyDraft, PolicyProblems, PolicyText
-from dynafs.api.policy_problems import locating, problems_of
-from dynafs.core.access import ANONYMOUS_ID, AccessKey, Action
+from dynafs.api.policies import AccessQuestion, PathAccess, PolicyDraft, PolicyProblem, PolicyProblems, PolicyText
+from dynafs.api.policy_problems import locating, problem_in, problems_of
+from dynafs.core.access import ANONYMOUS_ID, AccessKey, Action, Right, check_key_id
 from dynafs.core.access.kinds import as_policy_holder
 from dynafs.core.access.minio.documents import MINIO_POLICY_SIZE_BYTES_MAX
-from dynafs.core.access.minio.marks import UNMARKED
 from dynafs.core.access.policy.document import read_document
 from dynafs.core.access.policy.visitors import opens_files
-from dynafs.core.access.records import AccountRecord, AnonymousRecord, KeyRecord, meaning_of
+from dynafs.core.access.records import AccountRecord, AnonymousRecord, KeyRecord, PolicyRecord, meaning_of
+from dynafs.core.access.teams.authority import Chore
 from dynafs.core.access.teams.effective import effective_key
+from dynafs.core.access.teams.records import policy_id
 from dynafs.core.files.name import check_bucket
+from dynafs.errors import NotFound, PolicyInvalid, PublicAccessBlocked, ReadQuorumLost, RequestInvalid
+from dynafs.http.access.permissions import Access
 from dynafs.http.headers.fields import write_condition_of
 from dynafs.http.native.queries import AccessQuery
 from dynafs.http.pipeline.request import Request
@@ -24,6 +29,7 @@ from dynafs.objects.catalog.policies import policy_etag
 from dynafs.objects.gateway.access_check import AccessCheck
 from dynafs.objects.gateway.authorization import NO_KEY, ROOT_KEY
 from dynafs.objects.teams.accounts import AccountTerms
+from dynafs.objects.teams.teams import with_document
 from dynafs.services import Services
 
 
@@ -35,7 +41,7 @@ class PolicyRoutes:
         self._confirm_operator = services.effective_keys.confirm_operator
         self._accounts = services.accounts
         self._policies = services.bucket_policies
-        self._authorizer = services.authorizer
+        self._records = services.key_records
         self._file_acls = services.file_acls
 
     async def show_of_bucket(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
@@ -77,16 +83,44 @@ class PolicyRoutes:
     async def validate(self, call: Call[None, NoQuery, PolicyDraft]) -> web.StreamResponse:
         """List the problems of a policy."""
         call.request.details = None  # an editor's drafts would crowd changes out of the audit log
-        bucket = check_bucket(call.body.bucket) if call.body.bucket else None
-        mark = await self._policies.mark(bucket) if bucket else UNMARKED
-        if bucket and mark != UNMARKED:
-            # Under a mark, the answer depends on the policy that MinIO had stored, which not every key may know.
-            decision = await self._authorizer.decide(
-                call.caller.key, Action.PUT_POLICY, bucket, None, call.access.context
-            )
-            mark = mark if decision.is_allowed else UNMARKED
-        problems = problems_of(call.body.policy, bucket, mark=mark, from_minio=call.body.rules == "minio")
+        draft = call.body
+        if sum(one is not None for one in (draft.bucket or None, draft.key, draft.parent, draft.named)) > 1:
+            raise RequestInvalid("policy", "name only one of bucket, key, parent and named")
+        try:
+            problems = await self._try(draft, call.access)
+        except PolicyInvalid as error:
+            problems = [problem_in(draft.policy, error)]
+        except PublicAccessBlocked as error:
+            problems = [PolicyProblem(error.message, (), 1, 1)]
         return json_response(PolicyProblems(problems))
+
+    async def _try(self, draft: PolicyDraft, access: Access) -> list[PolicyProblem]:
+        """Do all that storing a policy does before it writes. Only who may store it learns what is stored now."""
+        text = draft.policy
+        bucket = check_bucket(draft.bucket) if draft.bucket else None
+        if draft.named is not None:
+            await access.require(Action.OPERATE)
+            found = await self._records.read(policy_id(draft.named)) if draft.named else None
+            named = found if isinstance(found, PolicyRecord) else PolicyRecord(id="", from_minio=draft.rules == "minio")
+            with_document(named, text, 0, is_minio=named.from_minio)
+            return []
+        if (key := await self._meant_key(draft, access.key)) is not None:
+            _with_policy(key, text, has_minio_parent=await self._accounts.has_minio_parent(key))
+            return []
+        with suppress(NotFound, ReadQuorumLost):  # the text alone can be checked all the same
+            if bucket and await access.allows(Action.PUT_POLICY, bucket):
+                await self._policies.check(bucket, text)
+                return []
+        return problems_of(text, bucket, from_minio=draft.rules == "minio")
+
+    async def _meant_key(self, draft: PolicyDraft, caller: AccessKey) -> KeyRecord | None:
+        if draft.parent is not None:
+            await self._accounts.authorize(caller, Chore.CREATE_ACCOUNT, draft.parent)
+            return AccountRecord(id=self._keys.new_id(), parent=check_key_id(draft.parent))
+        if draft.key is None:
+            return None
+        key_id = check_key_id(draft.key)
+        return await (self._keys.show(key_id) if caller.allows(Right.OPERATE) else self._accounts.show(caller, key_id))
 
     async def _change_key(self, request: Request, key_id: str, text: str) -> KeyRecord:
         only_if = write_condition_of(request.headers)
@@ -94,11 +128,7 @@ class PolicyRoutes:
 
         def changed(found: KeyRecord) -> KeyRecord:
             key = as_policy_holder(found)
-            wanted: KeyRecord
-            if isinstance(key, AccountRecord):
-                wanted = AccountTerms(policy=text).applied_to(key, has_minio_parent=has_minio_parent)
-            else:
-                wanted = key.with_policy(text)
+            wanted = _with_policy(key, text, has_minio_parent=has_minio_parent)
             # A retry finds its own policy.
             if only_if and key != wanted and (failure := only_if.failure_of_etag(policy_etag(key.policy))):
                 raise failure
@@ -145,6 +175,13 @@ class CheckRoutes:
             assert isinstance(stored, AccountRecord)
             return AccessKey(id=key_id), f"its parent {stored.parent} was revoked"
         return key, "the key cannot be opened with this cluster.secret" if keys.is_unreadable(stored) else ""
+
+
+def _with_policy(found: KeyRecord, text: str, *, has_minio_parent: bool) -> KeyRecord:
+    key = as_policy_holder(found)
+    if isinstance(key, AccountRecord):
+        return AccountTerms(policy=text).applied_to(key, has_minio_parent=has_minio_parent)
+    return key.with_policy(text)
 
 
 def _shown(text: str, rules: str) -> web.StreamResponse:

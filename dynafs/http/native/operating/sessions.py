@@ -3,12 +3,14 @@
 import asyncio
 import time
 from itertools import compress
+from typing import Any
 
 import msgspec
 from aiohttp import web
 
 from dynafs.api.keys import Login, Session, SignedUrl, UrlToSign
 from dynafs.core.access import Action, BucketRight, Credential, Right, sign_url
+from dynafs.core.access.abilities import abilities
 from dynafs.core.access.rights import names_of
 from dynafs.core.access.session import SessionKey
 from dynafs.core.access.signed_url import SIGNED_AT
@@ -53,7 +55,7 @@ class SessionRoutes:
         """Show as which key this request is served."""
         bucket = call.query.bucket
         rights = await _rights_in(call.access, check_bucket(bucket)) if bucket else ()
-        session = msgspec.structs.replace(self._shown(call.caller, call.request.general), bucket_rights=rights)
+        session = msgspec.structs.replace(self._shown(call.caller, call), bucket_rights=rights)
         if bucket and (rights or call.access.key.folders_in(bucket)):
             session = msgspec.structs.replace(session, has_bucket=await has_bucket(call.access.services, bucket))
         return json_response(session)
@@ -72,7 +74,7 @@ class SessionRoutes:
         request.caller = caller
         request.details = login
         fields = self._callers.session_fields(caller, console_root(request.headers), is_secure=_is_secure(request))
-        return json_response(self._shown(caller, request), 201, fields)
+        return json_response(self._shown(caller, call), 201, fields)
 
     async def log_out(self, call: PlainCall) -> web.StreamResponse:
         """End the session of this browser, and of whoever has copied its cookie."""
@@ -111,7 +113,8 @@ class SessionRoutes:
         url = sign_url(caller.reference, caller.secret, wanted.method, f"/v1/files/{name}", expires_s, query)
         return json_response(SignedUrl(url, expires_s * 1000), 201)
 
-    def _shown(self, caller: Caller, request: web.BaseRequest) -> Session:
+    def _shown(self, caller: Caller, call: Call[None, Any, Any]) -> Session:
+        request = call.request.general
         key = caller.key
         needs_key = self._callers.needs_key
         endpoints = None if needs_key and key.is_anonymous else endpoints_for(self._settings, request)
@@ -126,6 +129,7 @@ class SessionRoutes:
             parent="" if key.own_id == key.id else key.id,
             self_service=key.self_service,
             has_trash=endpoints is not None and self._ledgers.is_enabled,
+            actions=abilities(key, call.access.context, call.access.services.clock.wall_ms()),
         )
 
 

@@ -38,6 +38,7 @@ def shown_key(services: Services, key: KeyRecord, roster: Roster) -> Key:
         parent=key.parent if isinstance(key, AccountRecord) else "",
         description="" if isinstance(key, RoleRecord) else key.description,
         policy_rules=meaning_of(key) if policy else UNSET,
+        disabled_groups=tuple(name for name, group in roster.groups_of(key).items() if group.is_disabled) or UNSET,
     )
 
 

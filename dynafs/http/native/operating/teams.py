@@ -16,7 +16,8 @@ from dynafs.api.teams import (
     NamedPolicyText,
 )
 from dynafs.core.access import check_key_id
-from dynafs.core.access.records import GroupRecord, PolicyRecord, meaning_of
+from dynafs.core.access.key import DISABLED_UNIX_MS
+from dynafs.core.access.records import GroupRecord, PolicyRecord, UserRecord, meaning_of
 from dynafs.core.access.teams.records import BUILT_IN, check_team_name, group_id, kind_of, name_of, policy_id
 from dynafs.core.access.teams.roster import Roster
 from dynafs.errors import RequestInvalid
@@ -47,18 +48,19 @@ class TeamRoutes:
     def __init__(self, services: Services) -> None:
         self._teams = services.teams
         self._records = services.key_records
+        self._clock = services.clock
         self._confirm_operator = services.effective_keys.confirm_operator
 
     async def list_groups(self, _: PlainCall) -> web.StreamResponse:
         """List all groups."""
         roster = await self._teams.roster()
-        return json_response(Groups([_group(one, roster) for one in roster.named(GroupRecord).values()]))
+        now_ms = self._clock.wall_ms()
+        return json_response(Groups([_group(one, roster, now_ms) for one in roster.named(GroupRecord).values()]))
 
     async def show_group(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Show one group."""
-        return json_response(
-            _group(await self._records.require_as(GroupRecord, group_id(call.target)), await self._teams.roster())
-        )
+        group = await self._records.require_as(GroupRecord, group_id(call.target))
+        return json_response(_group(group, await self._teams.roster(), self._clock.wall_ms()))
 
     async def make_group(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Create a group, unless it exists."""
@@ -86,10 +88,7 @@ class TeamRoutes:
         leaving = [check_key_id(one) for one in call.body.remove]
         _check_apart(joining, leaving, "remove")
         await self._confirm_operator(call.caller.key)
-        if joining:
-            await self._teams.members(leaving)
-            await self._teams.add_members(call.target, joining)
-        await self._teams.remove_members(call.target, leaving)
+        await self._teams.change_members(call.target, joining, leaving)
         return web.Response(status=204)
 
     async def attach_to_group(self, call: Call[str, NoQuery, AttachmentChange]) -> web.StreamResponse:
@@ -145,15 +144,19 @@ def _check_apart(given: Iterable[str], taken: Iterable[str], field: str) -> None
         raise RequestInvalid(field, f"{min(both)!r} is in both lists")
 
 
-def _group(group: GroupRecord, roster: Roster) -> Group:
+def _group(group: GroupRecord, roster: Roster, now_ms: int) -> Group:
+    members = [one for one in roster.below(group) if isinstance(one, UserRecord)]
+    disabled = tuple(one.id for one in members if one.is_disabled or 0 < one.expires_unix_ms <= DISABLED_UNIX_MS)
     return Group(
         name_of(group.id),
         group.created_unix_ms,
-        members=tuple(one.id for one in roster.below(group)),
+        members=tuple(one.id for one in members),
         policies=tuple(roster.policies_of(group)),
         is_disabled=group.is_disabled,
         has_deny=roster.has_deny(group),
         from_minio=group.from_minio,
+        disabled_members=disabled,
+        expired_members=tuple(one.id for one in members if DISABLED_UNIX_MS < one.expires_unix_ms <= now_ms),
     )
 
 
