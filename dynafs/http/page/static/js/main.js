@@ -1,5 +1,6 @@
 /** The console: what is shown is decided by the address alone. */
 
+import { mayOperate } from "./access/allowed.js";
 import { homeAddress } from "./access/home.js";
 import { showActivity } from "./activity/overview.js";
 import { showTargets } from "./activity/targets.js";
@@ -35,7 +36,7 @@ const VIEWS = {
   files: (context) => (context.route.parts[0] ? showFolder(context) : showBuckets(context)),
   buckets: (context) => (context.route.parts[0] ? showBucketSettings(context) : showBuckets(context)),
   transfers: showTransfers,
-  cluster: (context) => (context.route.parts[0] === "change" ? showChange(context) : showCluster(context)),
+  cluster: (context) => (context.route.parts[0] === "change" && mayOperate() ? showChange(context) : showCluster(context)),
   machines: showMachine,
   nodes: showNode,
   activity: (context) => (["requests", "top"].includes(context.route.parts[0]) ? showTrace(context) : showActivity(context)),
@@ -71,7 +72,7 @@ const session = await openSession();
 const start = currentRoute();
 if (start.place === "files" && !start.parts[0]) {
   // After a failure, the list of buckets says what is wrong.
-  const home = await homeAddress(session).catch(() => "");
+  const home = await homeAddress().catch(() => "");
   if (home) history.replaceState(null, "", rooted(home));
 }
 const shell = makeShell((place) => mayUse(session, place), render);

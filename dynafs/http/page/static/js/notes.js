@@ -114,7 +114,7 @@ export function ask({ title, content, submit, isDanger = false, isResult = false
 /** @param {unknown} error of a change @returns {string} why it may have been made all the same; "" if it was refused */
 export function doubtAbout(error) {
   if (!(error instanceof ApiError)) return "";
-  return error.status >= 500 ? error.message : error.status === 0 && error.code !== "request_invalid" ? "No reply came." : "";
+  return error.status >= 500 ? error.message : error.code === "unreachable" ? "No reply came." : "";
 }
 
 /**

@@ -1,5 +1,6 @@
 /** The access key of this visit, by a session cookie; none on a node that needs no key. */
 
+import { learnActions, mayDo, mayInspect, mayOperate } from "./access/allowed.js";
 import { nameOf } from "./access/grants.js";
 import { beginSession, call, endSession, whenUnauthorized } from "./api.js";
 import { fill, h } from "./element.js";
@@ -15,7 +16,7 @@ const LOGOUT_FAILURE = "dynafs-logout-failure";
  * @typedef {object} Session
  * @property {string} id @property {string} name @property {boolean} needs_key @property {number} expires_unix_ms
  * @property {Record<string, string[]>} grants @property {string[]} rights
- * @property {boolean} [self_service] @property {boolean} [has_trash]
+ * @property {boolean} [self_service] @property {boolean} [has_trash] @property {string[]} [actions]
  * @property {import("./endpoints.js").Endpoints | null} [endpoints]
  */
 
@@ -28,22 +29,18 @@ export async function openSession() {
   const opened = isAnonymous ? await logIn(failure) : session;
   whenUnauthorized(() => location.reload());
   learnEndpoints(opened);
+  learnActions(opened);
   return opened;
 }
 
 /** @param {Session} session @param {string} place @returns {boolean} whether the key may use a part of the console */
 export function mayUse(session, place) {
-  if (place === "keys" || place === "targets") return session.rights.includes("operate");
-  if (place === "trash") return Boolean(session.has_trash) && session.rights.includes("operate");
+  if (place === "keys" || place === "targets") return mayOperate();
+  if (place === "trash") return Boolean(session.has_trash) && mayOperate();
   // Operators find theirs under Keys.
-  if (place === "credentials") return Boolean(session.self_service) && !mayUse(session, "keys");
-  if (place === "cluster" || place === "activity") return session.rights.length > 0;
+  if (place === "credentials") return mayDo("admin:ListServiceAccounts") && !mayOperate();
+  if (place === "cluster" || place === "activity") return mayInspect();
   return true;
-}
-
-/** @param {Session} session @returns {boolean} whether the key may make buckets, at least some */
-export function mayMakeBuckets(session) {
-  return Object.values(session.grants).some((rights) => rights.includes("create") || rights.includes("admin"));
 }
 
 export async function logOut() {

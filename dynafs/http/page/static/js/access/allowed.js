@@ -15,6 +15,21 @@ const UNKNOWN = { may: () => true, mayWatch: true, listable: [""], writable: [""
 /** @type {Map<string, Access>} */
 const latestByBucket = new Map();
 
+/** What the node has said at the login. @type {string[] | undefined} */
+let ofSession;
+
+/** @param {Session} session */
+export function learnActions(session) {
+  ofSession = session.actions;
+}
+
+/** @param {string} action one that needs no particular bucket; /v1/session names them */
+export const mayDo = (action) => ofSession?.includes(action) ?? true;
+export const mayInspect = () => mayDo("dynafs:Inspect");
+export const mayOperate = () => mayDo("dynafs:Operate");
+/** An operator who has come by single sign-on may take permissions away, but give none. */
+export const mayManageKeys = () => mayDo("dynafs:ManageKeys");
+
 /** @param {string} bucket @param {string} path a file, a folder or "" @param {AbortSignal} [signal] @returns {Promise<Access>} */
 export async function accessAt(bucket, path, signal) {
   const found = await call("GET", "/v1/session/access", { query: { bucket, path }, signal }).catch(() => null);

@@ -1,8 +1,9 @@
 /** A key's grants: showing, adding and removing them. Each request changes one grant and nothing else of the key. */
 
-import { call, sentence } from "../api.js";
+import { sentence } from "../api.js";
 import { h } from "../element.js";
 import { icon } from "../icons.js";
+import { changeAccess } from "../keys/lockout.js";
 import { note, noteFailure } from "../notes.js";
 
 /**
@@ -14,7 +15,7 @@ import { note, noteFailure } from "../notes.js";
  * @property {{provider: string, match: Record<string, string[]>, like?: Record<string, string[]>}} [trust] who gets it, if it is a role
  * @property {string[]} [warnings] if a role admits other users than it seems to
  * @property {boolean} [is_disabled] @property {boolean} [self_service]
- * @property {string[]} [groups] @property {string[]} [policies] @property {string} [username]
+ * @property {string[]} [groups] @property {string[]} [disabled_groups] @property {string[]} [policies] @property {string} [username]
  * @property {string} [parent] @property {string} [policy_rules] @property {string} [description] of a service account
  * @property {string[]} [notes] likely mistakes, such as a grant for a missing bucket
  */
@@ -50,7 +51,7 @@ export const scopeOf = (bucket, folder) => (folder ? `${bucket}/${folder}` : buc
 /** @param {string} id @param {"allow" | "deny"} change @param {string} scope "" for the cluster @param {string[]} rights */
 export async function changeGrant(id, change, scope, rights) {
   if (!rights.length) return;
-  const { notes = [] } = await call("POST", `${keyUrl(id)}/${change}`, { json: { bucket: scope, rights } });
+  const { notes = [] } = await changeAccess("POST", `${keyUrl(id)}/${change}`, { json: { bucket: scope, rights } });
   for (const text of notes) note(sentence(text), { lasts_ms: 12000 });
 }
 

@@ -2,7 +2,7 @@
 
 import { call } from "../api.js";
 import { folderAddress } from "../router.js";
-import { accessAt } from "./allowed.js";
+import { accessAt, mayInspect } from "./allowed.js";
 
 /** A key that sees more buckets starts at their list: each one takes a request. */
 const BUCKETS_MAX = 50;
@@ -13,13 +13,15 @@ export function waysDown({ listable, writable }, prefix) {
   return [...new Set(ends.map((one) => one.slice(0, one.indexOf("/", prefix.length) + 1)))];
 }
 
-/** @param {Session} session @returns {Promise<string>} the address of the only folder that the key may list or, failing that, write to; else "" */
-export async function homeAddress(session) {
-  if (session.rights.length || Object.keys(session.grants).some((one) => !one.endsWith("/"))) return "";
+/** @returns {Promise<string>} the address of the only folder that the key may list or, failing that, write to; else "" */
+export async function homeAddress() {
+  if (mayInspect()) return "";
   /** @type {{buckets: string[], cursor: string | null}} */
   const { buckets, cursor } = await call("GET", "/v1/files", { query: { limit: BUCKETS_MAX } });
   if (cursor) return "";
   const accesses = await Promise.all(buckets.map((bucket) => accessAt(bucket, "")));
+  // Only a key that reads a whole bucket may watch it.
+  if (accesses.some(({ mayWatch }) => mayWatch)) return "";
   for (const kind of /** @type {const} */ (["listable", "writable"])) {
     const [home, other] = buckets.flatMap((bucket, i) => accesses[i][kind].map((folder) => ({ bucket, folder })));
     if (!other && home?.folder.endsWith("/")) return folderAddress(home.bucket, home.folder);

@@ -2,12 +2,14 @@
 
 import { ApiError, call, readForEditing, sentence } from "../api.js";
 import { fill, h, redraw, verbatim } from "../element.js";
+import { changeAccess } from "../keys/lockout.js";
 import { ask, note, noteFailure } from "../notes.js";
 import { ignoredAclsWarning } from "./acls.js";
 import { keyUrl, nameOf } from "./grants.js";
 import { KEY_EXAMPLES, bucketExamples } from "./policy_examples.js";
 
 /** @typedef {{message: string, line: number, column: number}} Problem line and column count from 1 */
+/** @typedef {{bucket?: string, key?: string, parent?: string, named?: string}} Holder what gets the policy, so that the node checks it as saving does */
 
 /** The pause in typing after which the text is validated. */
 const PAUSE_MS = 400;
@@ -22,22 +24,24 @@ const MEANINGS = {
 /** @param {string} bucket */
 export function editBucketPolicy(bucket) {
   const text = "It applies to every request for this bucket, yours included. A Deny overrides any Allow or grant.";
-  return editPolicy(`/v1/buckets/${encodeURIComponent(bucket)}/policy`, `Policy of the bucket “${bucket}”`, text, bucket).catch(noteFailure);
+  return editPolicy(`/v1/buckets/${encodeURIComponent(bucket)}/policy`, `Policy of the bucket “${bucket}”`, text, { bucket }).catch(noteFailure);
 }
 
 /** @param {Key} key */
 export function editKeyPolicy(key) {
   const text = "An Allow adds to the key's grants. A Deny overrides any Allow or grant.";
-  return editPolicy(`${keyUrl(key.id)}/policy`, `Policy of the key “${nameOf(key)}”`, text, "").catch(noteFailure);
+  return editPolicy(`${keyUrl(key.id)}/policy`, `Policy of the key “${nameOf(key)}”`, text, { key: key.id }).catch(noteFailure);
 }
 
-/** @param {string} path @param {string} title @param {string} text @param {string} bucket "" for a key @returns {Promise<boolean>} whether it has changed */
-async function editPolicy(path, title, text, bucket) {
+/** @param {string} path @param {string} title @param {string} text @param {Holder} holder @returns {Promise<boolean>} whether it has changed */
+async function editPolicy(path, title, text, holder) {
+  const { bucket } = holder;
+  const send = bucket ? call : changeAccess;
   const { value, headers, rules } = await readForEditing(path);
-  const editor = new PolicyEditor(value.policy, { bucket, rules });
+  const editor = new PolicyEditor(value.policy, { holder, rules });
   const read = async () => {
     if (!editor.isChanged) return "";
-    await editor.save((policy) => (policy ? call("PUT", path, { json: { policy }, headers }) : call("DELETE", path, { headers })));
+    await editor.save((policy) => (policy ? send("PUT", path, { json: { policy }, headers }) : send("DELETE", path, { headers })));
     return editor.isEmpty ? "Policy removed" : "Policy saved";
   };
   const outcome = await ask({ title, content: [h("p", { class: "soft" }, bucket && rules === "minio" ? IMPORTED : text), ...(bucket ? [ignoredAclsWarning()] : []), editor.element], submit: "Save policy", hasChanges: () => editor.isChanged, read });
@@ -46,15 +50,12 @@ async function editPolicy(path, title, text, bucket) {
 }
 
 export class PolicyEditor {
-  /** @param {string} text @param {{bucket?: string, rules?: string, isRequired?: boolean, examples?: Record<string, string>}} options `rules` is "minio" for a policy with MinIO's meaning */
-  constructor(text, { bucket = "", rules, isRequired = false, examples = bucket ? bucketExamples(bucket) : KEY_EXAMPLES }) {
-    this.bucket = bucket;
-    this.rules = rules === "minio" ? rules : undefined;
+  /** @param {string} text @param {{holder: Holder, rules?: string, isRequired?: boolean, examples?: Record<string, string>}} options `rules` is "minio" for a policy with MinIO's meaning */
+  constructor(text, { holder, rules, isRequired = false, examples = holder.bucket ? bucketExamples(holder.bucket) : KEY_EXAMPLES }) {
+    this.holder = holder;
     this.isRequired = isRequired;
     this.examples = examples;
     this.timer = 0;
-    /** Only saving checks a principal against the key, so validation must not overrule it. @type {{policy: string, problem: Problem} | null} */
-    this.refused = null;
     this.lines = h("pre", { "aria-hidden": "true" });
     this.area = h("textarea", {
       value: text, "aria-label": "Policy", "aria-describedby": STATUS_ID, placeholder: "Paste a policy in Amazon's JSON format",
@@ -93,11 +94,10 @@ export class PolicyEditor {
       this.show("soft", `${this.saved && !this.isRequired ? "Saving removes the policy" : "There is no policy"}. Examples:`, Object.fromEntries(examples));
       return;
     }
-    const found = await call("POST", "/v1/policies/validate", { json: { policy, bucket: this.bucket, rules: this.rules } }).catch((error) => error);
+    const found = await call("POST", "/v1/policies/validate", { json: { policy, ...this.holder } }).catch((error) => error);
     if (policy !== this.area.value) return;
     if (found instanceof Error) this.show("bad", found.message);
     else if (found.problems.length) this.showProblem(found.problems[0]);
-    else if (this.refused?.policy === policy) this.showProblem(this.refused.problem);
     // Formatting an invalid text could hide its error: JSON.parse drops a repeated field.
     else this.show("good", "The policy is valid.", { Format: () => this.replace(JSON.stringify(JSON.parse(policy), null, 2)), Clear: () => this.replace("") });
   }
@@ -132,7 +132,6 @@ export class PolicyEditor {
     if (error.status === 412) return saying(conflict);
     const [problem] = error.evidence.problems ?? [];
     if (!problem) return error;
-    this.refused = { policy: this.area.value, problem };
     this.showProblem(problem);
     this.goTo(problem);
     return saying(`see line ${problem.line}.`);

@@ -1,5 +1,6 @@
 /** What clients asked of the nodes during the last hour, and in words what is wrong. */
 
+import { mayOperate } from "../access/allowed.js";
 import { call } from "../api.js";
 import { health } from "../cluster/health.js";
 import { colorsOf } from "../colors.js";
@@ -13,17 +14,16 @@ import { chart } from "./chart.js";
 import { activityHead } from "./tabs.js";
 
 /** @param {Context} context */
-export function showActivity({ view, session, signal }) {
+export function showActivity({ view, signal }) {
   setTitle("Activity");
   const state = h("div");
   const charts = h("div", { class: "charts" });
   const changes = h("section", { class: "changes-section", hidden: true });
-  const mayOperate = session.rights.includes("operate");
-  fill(view, activityHead("", mayOperate), h("div", { class: "view-body activity", tabindex: "0" }, state, charts, mayOperate && auditSearch(signal), changes));
+  fill(view, activityHead("", mayOperate()), h("div", { class: "view-body activity", tabindex: "0" }, state, charts, mayOperate() && auditSearch(signal), changes));
   const names = onceFor();
   const draw = async () => {
     const [audit, activity, verdict] = await Promise.all([
-      mayOperate && call("GET", "/v1/audit", { signal }),
+      mayOperate() && call("GET", "/v1/audit", { signal }),
       call("GET", "/v1/activity", { signal }),
       call("GET", "/v1/status", { signal }),
     ]);

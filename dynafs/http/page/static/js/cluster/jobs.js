@@ -1,5 +1,6 @@
 /** The background work of one node: how far it is, and pausing or slowing it. */
 
+import { mayOperate } from "../access/allowed.js";
 import { call } from "../api.js";
 import { h } from "../element.js";
 import { count, counted, duration, moment, size } from "../format.js";
@@ -68,7 +69,7 @@ function row(node, job, draw) {
     { "data-key": job.name, class: isIdle(job) && "idle" },
     h("div", { class: "what" }, h("strong", {}, job.name), h("span", { class: "soft" }, PURPOSES[job.name])),
     h("div", { class: job.last_error || job.overdue_s ? "state bad" : "state" }, h("div", {}, stateInWords(job)), h("div", {}, lastRunInWords(job))),
-    h(
+    mayOperate() && h(
       "div",
       { class: "actions" },
       job.bytes_per_s_max !== null && h("button", { class: "plain", onclick: limit, "aria-label": `Limit ${job.name}` }, job.bytes_per_s_max === UNLIMITED ? "No limit" : `Up to ${size(job.bytes_per_s_max)}/s`),

@@ -1,5 +1,6 @@
 /** One node: how it is, and taking it out of service and back. */
 
+import { mayOperate } from "../access/allowed.js";
 import { call } from "../api.js";
 import { factList, fill, h, redraw, setTitle } from "../element.js";
 import { breadcrumb } from "../fields.js";
@@ -54,7 +55,7 @@ function remedies({ node, machine, path }, hasQuorum) {
   /** @param {string} title @param {Child[]} text @param {HTMLElement} [more] */
   const remedy = (title, text, more) => h("li", {}, h("strong", {}, title), h("p", { class: "soft" }, text), more);
   const leave = hasQuorum
-    ? [h("a", { href: "/ui/cluster/change" }, "Change the ring"), " to remove it, and add another node if too few would be left for all replicas."]
+    ? [mayOperate() ? h("a", { href: "/ui/cluster/change" }, "Change the ring") : "Change the ring", " to remove it, and add another node if too few would be left for all replicas."]
     : ["If the other nodes that are down cannot return either, see ", code("dynafs ring recover --help"), "."];
   if (machine) {
     return h(
@@ -116,6 +117,7 @@ function clockInWords(offset_ms, seenBy) {
 
 /** @param {NodeStatus} one @param {() => Promise<void>} draw */
 export function actions(one, draw) {
+  if (!mayOperate()) return null;
   const path = `/v1/${pathOf(one)}`;
   /** @param {string} action @param {string} text @param {Record<string, boolean>} [query] */
   const order = (action, text, query) => async () => {

@@ -1,5 +1,6 @@
 /** The cluster at a glance: one sentence first, then what stands behind it. */
 
+import { mayOperate } from "../access/allowed.js";
 import { call } from "../api.js";
 import { fill, h, redraw, setTitle, tableHead, tableOf } from "../element.js";
 import { ago, byName, changeInWords, count, counted, duration, moment, size, survivalInWords } from "../format.js";
@@ -21,7 +22,7 @@ import { spaceKey, spaceSection } from "./space.js";
 /** @param {Context} context */
 export function showCluster({ view, signal }) {
   setTitle("Cluster");
-  const change = h("a", { class: "button", href: "/ui/cluster/change" }, icon("edit"), "Change the ring");
+  const change = mayOperate() && h("a", { class: "button", href: "/ui/cluster/change" }, icon("edit"), "Change the ring");
   const body = h("div", { class: "view-body cluster" });
   fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Cluster"), change), body);
   const history = onceFor();
@@ -77,7 +78,7 @@ function nodesSection(status, incoming) {
       { class: "scroll" },
       table,
       waiting.length > 0 &&
-        h("p", { class: "soft" }, `${waiting.join(", ")} can join: `, h("a", { href: "/ui/cluster/change" }, "add it to the ring")),
+        h("p", { class: "soft" }, `${waiting.join(", ")} can join: `, mayOperate() ? h("a", { href: "/ui/cluster/change" }, "add it to the ring") : "an operator can add it to the ring"),
     ),
   );
 }
@@ -165,7 +166,7 @@ function censusSection(census) {
       noteFailure(error);
     }
   };
-  const button = h("button", { onclick: start }, "Count replicas now");
+  const button = mayOperate() && h("button", { onclick: start }, "Count replicas now");
   const text = census
     ? `${counted(total(census.files), "object")} and ${counted(total(census.chunks), "chunk")}, counted ${ago(census.finished_unix_ms)} in ${duration((census.finished_unix_ms - census.started_unix_ms) / 1000)}.`
     : "A census looks at every node's disk and counts the good replicas of everything.";

@@ -1,5 +1,6 @@
 /** The button that frees deleted data now. */
 
+import { mayOperate } from "../access/allowed.js";
 import { call } from "../api.js";
 import { h } from "../element.js";
 import { size } from "../format.js";
@@ -32,7 +33,7 @@ export function reclaimButton(signal, draw) {
       if (!signal.aborted) await draw();
     }
   };
-  return h("button", { onclick: () => reclaim().catch(noteFailure), disabled: isRunning }, isRunning ? "Reclaiming…" : "Reclaim now");
+  return h("button", { hidden: !mayOperate(), onclick: () => reclaim().catch(noteFailure), disabled: isRunning }, isRunning ? "Reclaiming…" : "Reclaim now");
 }
 
 /** @param {Reclaim} found */

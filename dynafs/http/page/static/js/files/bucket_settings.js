@@ -1,7 +1,7 @@
 /** The page of a bucket's settings: what each is now, and the way to its form. */
 
 import { aclModeInWords, editAclMode } from "../access/acls.js";
-import { accessAt } from "../access/allowed.js";
+import { accessAt, mayOperate } from "../access/allowed.js";
 import { showAccess } from "../access/folder_access.js";
 import { editBucketPolicy } from "../access/policy_editor.js";
 import { publicInWords } from "../access/public.js";
@@ -72,7 +72,7 @@ export function hasSettings(may) {
 /** @param {import("../main.js").Context} context */
 export async function showBucketSettings({ view, route, session, signal }) {
   const [bucket] = route.parts;
-  const isOperator = session.rights.includes(OPERATE);
+  const isOperator = mayOperate();
   setTitle(`Settings of ${bucket}`);
   const steps = [h("a", { href: "/ui/files/" }, "Objects"), icon("right"), h("a", { href: folderAddress(bucket) }, bucket), icon("right"), h("a", { "aria-current": "page", href: settingsAddress(bucket) }, "Settings")];
   const body = h("div", { class: "view-body" });

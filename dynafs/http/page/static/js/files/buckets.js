@@ -1,6 +1,6 @@
 /** All buckets, and making one. */
 
-import { accessAt } from "../access/allowed.js";
+import { accessAt, mayDo } from "../access/allowed.js";
 import { publicInWords } from "../access/public.js";
 import { ApiError, call } from "../api.js";
 import { fill, h, setTitle } from "../element.js";
@@ -10,7 +10,7 @@ import { count, counted, size } from "../format.js";
 import { icon } from "../icons.js";
 import { ask, note, noteFailure } from "../notes.js";
 import { folderAddress, go } from "../router.js";
-import { mayMakeBuckets, mayUse } from "../session.js";
+import { mayUse } from "../session.js";
 import { deletedBuckets } from "./deleted_buckets.js";
 import { period } from "./history/wording.js";
 import { isImporting, showImport } from "./importing.js";
@@ -30,7 +30,7 @@ const S3_NAMES = /** @type {HTMLMetaElement} */ (document.querySelector("meta[na
 export async function showBuckets(context) {
   const { view, session, signal } = context;
   setTitle("Objects");
-  const mayMake = mayMakeBuckets(session);
+  const mayMake = mayDo("s3:CreateBucket");
   const add = mayMake && h("button", { class: "primary", onclick: () => makeBucket() }, icon("add"), "New bucket");
   const body = h("div", { class: "view-body" });
   const filter = h("input", { type: "search", placeholder: "Filter buckets", "aria-label": "Filter buckets", spellcheck: "false", hidden: true });

@@ -1,12 +1,14 @@
 /** When a key ends: changing its expiry, and disabling and enabling it. */
 
+import { mayManageKeys } from "../access/allowed.js";
 import { isExpired, keyUrl, nameOf } from "../access/grants.js";
-import { ApiError, call, saveIfUnchanged } from "../api.js";
+import { ApiError, call, saveIfUnchanged, sentence } from "../api.js";
 import { h } from "../element.js";
 import { field, timeField } from "../fields.js";
 import { moment } from "../format.js";
 import { ask, confirmByTyping, note } from "../notes.js";
 import { rowButtons } from "./list_view.js";
+import { WAY_BACK } from "./lockout.js";
 
 const DAY_MS = 24 * 3600 * 1000;
 /** Roles are disabled by an expiry in 1970. So are keys while a node is down and the cluster has yet to enable teams. */
@@ -27,7 +29,12 @@ const isDisabled = (key) => key.expires_unix_ms > 0 && key.expires_unix_ms <= DI
 const setExpiry = (key, expires_unix_ms, headers) => call("POST", `${keyUrl(key.id)}/expire`, { json: { expires_unix_ms }, headers });
 
 /** @param {Key} key */
-export const stateOf = (key) => h("span", { class: key.is_disabled || isExpired(key) ? "bad" : "" }, expiryInWords(key));
+export function stateOf(key) {
+  const hasEnded = key.is_disabled || isExpired(key);
+  // The warnings of a service account say that its parent stops it.
+  const stopped = key.parent && key.warnings?.join(" ");
+  return h("span", { class: hasEnded || stopped ? "bad" : "" }, stopped ? [hasEnded && `${expiryInWords(key)}. `, sentence(stopped)] : expiryInWords(key));
+}
 
 /** @param {Key} key */
 function expiryInWords(key) {
@@ -58,20 +65,22 @@ export function expiryFields(current) {
 /** Asks the node, since another tab may have logged in anew. @param {Key} key @returns {Promise<string>} empty if this login outlives the key */
 export async function lockoutWarning(key) {
   const { id, parent } = await call("GET", "/v1/session");
-  const after = "Only another key with the permission operate, or the dynafs command on a node's machine, can let you in again.";
-  if (id === key.id) return `You are logged in with this key, and are logged out when it ends. ${after}`;
-  if (parent === key.id) return `You are logged in with a service account of this key, and are logged out when it ends. ${after}`;
+  if (id === key.id) return `You are logged in with this key, and are logged out when it ends. ${WAY_BACK}`;
+  if (parent === key.id) return `You are logged in with a service account of this key, and are logged out when it ends. ${WAY_BACK}`;
   // A session does not name its roles.
-  return key.trust && id.startsWith("sso:") ? `If your own login has this role, you are logged out when it ends. ${after}` : "";
+  return key.trust && id.startsWith("sso:") ? `If your own login has this role, you are logged out when it ends. ${WAY_BACK}` : "";
 }
 
 /** @param {Key} key @param {() => Promise<void>} draw @returns {HTMLElement[]} */
 export function expiryButtons(key, draw) {
   const button = rowButtons(nameOf(key), draw);
   const expiry = button("Expiry", "clock", () => editExpiry(key));
+  const disabling = button("Disable", "pause", () => disable(key), "Disable");
+  // All else sets an expiry, which could also extend a key.
+  if (!mayManageKeys()) return key.is_disabled || isExpired(key) || key.trust ? [] : [disabling];
   if (key.is_disabled) return [button("Enable", "play", () => call("POST", `${keyUrl(key.id)}/enable`), "Enable"), expiry];
   if (isDisabled(key)) return [button("Enable", "play", () => editExpiry(key), "Enable")];
-  return isExpired(key) ? [expiry] : [button("Disable", "pause", () => disable(key), "Disable"), expiry];
+  return isExpired(key) ? [expiry] : [disabling, expiry];
 }
 
 /** @param {Key} key */

@@ -1,5 +1,6 @@
 /** The frame of the lists under Keys: tabs, a filter, and rows that are drawn a page at a time. */
 
+import { mayManageKeys } from "../access/allowed.js";
 import { fill, h, redraw, setTitle } from "../element.js";
 import { textInput } from "../fields.js";
 import { count } from "../format.js";
@@ -43,7 +44,7 @@ export function filteredList(label, load, nothing) {
 export function showList({ view }, title, { filter, body, draw }, label, make, footer) {
   setTitle(title);
   const links = Object.entries(TABS).map(([text, href]) => h("a", { href, "aria-current": text === title && "page" }, text));
-  const add = h("button", { class: "primary", onclick: () => make().then((made) => made && draw(), noteFailure) }, icon("add"), label);
+  const add = mayManageKeys() && h("button", { class: "primary", onclick: () => make().then((made) => made && draw(), noteFailure) }, icon("add"), label);
   const head = h("header", { class: "view-head list-head" }, h("h1", {}, "Keys"), h("nav", { class: "activity-tabs", "aria-label": "Views" }, links), filter, add);
   fill(view, head, h("div", { class: "view-body" }, body), footer);
   return draw();

@@ -1,5 +1,6 @@
 /** Access keys: who may do what, and until when. */
 
+import { mayManageKeys } from "../access/allowed.js";
 import { ignoredAclsWarning } from "../access/acls.js";
 import { checkAccess } from "../access/check.js";
 import { ANONYMOUS, changeGrant, grantChip, grantsOf, keyUrl, nameOf } from "../access/grants.js";
@@ -71,12 +72,12 @@ export function keyRow(key, keys, uses, draw, first) {
   const unreadable = key.is_unreadable && h("span", { class: "bad" }, "Rejected: sealed with another cluster secret. Repair it with ", h("code", {}, `dynafs key reissue ${key.id}`));
   const made = h("span", { title: moment(key.created_unix_ms) }, `Made ${ago(key.created_unix_ms)}`);
   const facts = h("span", { class: "facts soft" }, key.parent && h("span", {}, `Service account of ${key.parent}`), made, stateOf(key), key.trust ? holders(key.trust) : lastUse(key, uses), key.self_service && h("span", {}, "Self-service"));
-  const warnings = (key.warnings ?? []).map((text) => h("span", { class: "attention" }, sentence(text)));
+  const warnings = (key.parent ? [] : (key.warnings ?? [])).map((text) => h("span", { class: "attention" }, sentence(text)));
   const what = [h("strong", {}, nameOf(key)), nameOf(key) !== key.id && h("code", { class: "soft" }, key.id), facts, unreadable, ...warnings];
   // A service account has no permissions of its own.
-  const actions = [first, ...(key.parent ? [] : [add, policy]), ...userButtons(key, draw), check, ...(key.id === ANONYMOUS ? [] : expiryButtons(key, draw))];
+  const actions = [first, ...(key.parent || !mayManageKeys() ? [] : [add, policy]), ...userButtons(key, draw), check, ...(key.id === ANONYMOUS ? [] : expiryButtons(key, draw))];
   const removal = rowButtons(nameOf(key), draw)("", "remove", () => revoke(key, keys), "Revoke");
-  return itemRow(key.id, what, [cluster, ...grants, ...chips("group", key.groups), ...chips("policy", key.policies)], actions, removal);
+  return itemRow(key.id, what, [cluster, ...grants, ...chips("group", key.groups, { disabled: key.disabled_groups }), ...chips("policy", key.policies)], actions, removal);
 }
 
 /** @param {Key} key @param {Draw} draw */
@@ -85,7 +86,7 @@ function userButtons(key, draw) {
   const name = nameOf(key);
   const href = url("/ui/keys/credentials", { key: key.parent || key.id });
   const credentials = h("a", { class: "button plain", href, "aria-label": `Credentials of ${key.parent || name}` }, icon("lock"), "Credentials");
-  if (key.parent) return [credentials];
+  if (key.parent || !mayManageKeys()) return [credentials];
   const button = rowButtons(name, draw);
   return [button("Groups", "group", () => chooseGroups(name, key.id)), button("Named policies", "code", () => choosePolicies(name, keyUrl(key.id))), credentials];
 }

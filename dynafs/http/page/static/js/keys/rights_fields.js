@@ -12,8 +12,14 @@ const CLUSTER_RIGHTS = [
 
 /** Fields for a bucket and a folder, and boxes for the rights there. */
 export function rightsFields() {
-  const bucket = textInput({ placeholder: "photos, team-* or *", pattern: "[A-Za-z0-9][A-Za-z0-9._\\-]{0,62}\\*?|\\*" });
   const rights = rightBoxes();
+  // No box is ticked while there is no bucket for it to apply to.
+  const usual = /** @type {HTMLInputElement} */ (rights.content[0].querySelector(":checked"));
+  usual.checked = false;
+  let isChosen = false;
+  rights.content[0].addEventListener("input", () => (isChosen = true));
+  const suggest = () => (usual.checked = isChosen ? usual.checked : Boolean(bucket.value));
+  const bucket = textInput({ placeholder: "photos, team-* or *", oninput: suggest, pattern: "[A-Za-z0-9][A-Za-z0-9._\\-]{0,62}\\*?|\\*" });
   const literal = h("p", { class: "attention", hidden: true }, "A folder's name is literal, and covers its subfolders. Wildcards and variables need a policy.");
   const oninput = () => {
     rights.limitTo(folder.value);
@@ -30,6 +36,7 @@ export function rightsFields() {
   ];
   const read = () => {
     if (folder.value && !bucket.value) throw new ApiError("Name the folder's bucket.", 0, "request_invalid");
+    if (!bucket.value && rights.read().length) throw new ApiError("Name the bucket for the ticked permissions, or * for all buckets.", 0, "request_invalid");
     if (bucket.value && !rights.read().length) throw new ApiError("Choose at least one permission.", 0, "request_invalid");
     return { scope: scopeOf(bucket.value, folder.value.replace(/^\/(?=.)/, "")), rights: rights.read(), cluster: ofCluster() };
   };

@@ -1,5 +1,6 @@
 /** Single sign-on: the OpenID Connect providers, and the roles that their users get. */
 
+import { mayManageKeys } from "../access/allowed.js";
 import { call, sentence } from "../api.js";
 import { fill, h, redraw, setTitle } from "../element.js";
 import { breadcrumb } from "../fields.js";
@@ -25,7 +26,7 @@ export async function showProviders({ view, signal }) {
   };
   const drawRoles = async () => {
     const { keys, uses } = await call("GET", "/v1/keys", { signal });
-    const edit = (/** @type {Key} */ role) => h("button", { onclick: () => openRole(role) }, icon("edit"), "Who gets it");
+    const edit = (/** @type {Key} */ role) => h("button", { hidden: !mayManageKeys(), onclick: () => openRole(role) }, icon("edit"), "Who gets it");
     const rows = keys.flatMap((/** @type {Key} */ key) => (key.trust ? [keyRow(key, keys, uses, redrawRoles, edit(key))] : []));
     redraw(roleList, rows.length ? h("ul", { class: "keys" }, rows) : h("p", { class: "soft" }, "No roles yet. A role gives permissions to users of a provider; without one, nobody can log in."));
   };
@@ -40,7 +41,7 @@ export async function showProviders({ view, signal }) {
 
 /** @param {string} title @param {string} label of the button @param {() => unknown} onclick @param {HTMLElement} list */
 function section(title, label, onclick, list) {
-  return h("section", { "aria-label": title }, h("header", {}, h("h2", {}, title), h("button", { class: "primary", onclick }, icon("add"), label)), list);
+  return h("section", { "aria-label": title }, h("header", {}, h("h2", {}, title), mayManageKeys() && h("button", { class: "primary", onclick }, icon("add"), label)), list);
 }
 
 /** @param {Provider} provider @param {() => Promise<unknown>} draw */
@@ -52,7 +53,7 @@ function providerRow(provider, draw) {
     "li",
     { class: "key", "data-key": name },
     h("div", { class: "what" }, h("strong", {}, name), h("code", {}, settings.issuer), h("span", { class: "facts soft" }, facts.map((fact) => fact && h("span", {}, fact))), state),
-    h("div", { class: "grants" }, h("button", { onclick: async () => (await editProvider(provider)) && draw() }, icon("edit"), "Edit"), h("button", { onclick: () => logOutUser(name) }, "Log out a user…")),
+    h("div", { class: "grants" }, mayManageKeys() && h("button", { onclick: async () => (await editProvider(provider)) && draw() }, icon("edit"), "Edit"), h("button", { onclick: () => logOutUser(name) }, "Log out a user…")),
     h("button", { class: "plain square", onclick: async () => (await remove(name)) && draw(), title: "Remove", "aria-label": `Remove ${name}` }, icon("remove")),
   );
 }

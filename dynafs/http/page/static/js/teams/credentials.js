@@ -1,5 +1,6 @@
 /** A key's secret and its service accounts: for the key's own user, and for operators. */
 
+import { mayDo, mayManageKeys } from "../access/allowed.js";
 import { isExpired, keyUrl, nameOf } from "../access/grants.js";
 import { PolicyEditor } from "../access/policy_editor.js";
 import { ACCOUNT_EXAMPLES } from "../access/policy_examples.js";
@@ -9,6 +10,7 @@ import { breadcrumb, choice, editable, field } from "../fields.js";
 import { icon } from "../icons.js";
 import { expiryFields, stateOf } from "../keys/expiry.js";
 import { filteredList, itemRow, rowButtons } from "../keys/list_view.js";
+import { changeAccess } from "../keys/lockout.js";
 import { lostSecret, secretDialog } from "../keys/secret.js";
 import { ask, askForSecret, confirmByTyping, doubtAbout, note, noteFailure } from "../notes.js";
 
@@ -26,8 +28,8 @@ export async function showCredentials({ view, route, session, signal }) {
   /** @type {Key | undefined} */
   const key = id ? await call("GET", keyUrl(id), { signal }).catch(noteFailure) : session;
   if (!key) return;
-  const rotation = h("button", { onclick: () => rotate(key, id ? keyUrl(id) : "/v1/session").catch(noteFailure) }, icon("retry"), "New secret");
-  const secret = h("section", { class: "stack", "aria-label": "Secret" }, h("header", {}, h("h2", {}, "Secret of ", h("code", {}, key.id)), rotation), id && selfService(key));
+  const rotation = mayDo("admin:CreateUser") && h("button", { onclick: () => rotate(key, id ? keyUrl(id) : "/v1/session").catch(noteFailure) }, icon("retry"), "New secret");
+  const secret = h("section", { class: "stack", "aria-label": "Secret" }, h("header", {}, h("h2", {}, "Secret of ", h("code", {}, key.id)), rotation), id && h("p", { class: "soft" }, stateOf(key)), id && selfService(key));
   const head = id ? breadcrumb("Keys", "/ui/keys", nameOf(key), pathOnNode(location) + location.search) : h("h1", {}, "Credentials");
   fill(view, h("header", { class: "view-head" }, head), h("div", { class: "view-body sign-on" }, secret, accountsSection(key.id, signal)));
 }
@@ -39,7 +41,7 @@ function selfService(key) {
       box.checked = !box.checked;
       noteFailure(error);
     });
-  const box = h("input", { type: "checkbox", checked: key.self_service, onchange });
+  const box = h("input", { type: "checkbox", checked: key.self_service, disabled: !key.self_service && !mayManageKeys(), onchange });
   return choice(box, "Self-service", "The key's user may replace its secret and manage its service accounts.");
 }
 
@@ -69,12 +71,12 @@ function accountsSection(parent, signal) {
   const nothing = h("p", { class: "soft" }, "None yet. A service account is a key for a program. It may do at most what its parent may do, and ends with it.");
   const { filter, body, draw } = filteredList("Filter accounts", load, nothing);
   const make = async () => {
-    const form = termsForm(null, (terms) => call("POST", "/v1/accounts", { json: { ...terms, parent } }));
+    const form = termsForm(null, { parent }, (terms) => call("POST", "/v1/accounts", { json: { ...terms, parent } }));
     await askForSecret({ title: "New service account", submit: "Make account", ...form, lost: lostSecret("account"), show: secretDialog });
     await draw();
   };
   void draw();
-  const head = h("header", { class: "list-head" }, h("h2", {}, "Service accounts"), filter, h("button", { class: "primary", onclick: make }, icon("add"), "New account"));
+  const head = h("header", { class: "list-head" }, h("h2", {}, "Service accounts"), filter, mayDo("admin:CreateServiceAccount") && h("button", { class: "primary", onclick: make }, icon("add"), "New account"));
   return h("section", { "aria-label": "Service accounts" }, head, body);
 }
 
@@ -85,29 +87,29 @@ function accountRow(account, draw) {
   const address = accountUrl(account.id);
   const change = (/** @type {Record<string, any>} */ json) => {
     const isAsShown = (/** @type {any} */ now) => Object.keys(json).every((one) => [account[/** @type {keyof Key} */ (one)], json[one]].includes(now[one]));
-    return saveIfUnchanged(address, "this account", isAsShown, (headers) => call("POST", address, { json, headers }));
+    return saveIfUnchanged(address, "this account", isAsShown, (headers) => changeAccess("POST", address, { json, headers }));
   };
   const revoke = async () => {
     const text = "Everything that uses this account is refused within 5 seconds, and so are the links it signed.";
-    if (await confirmByTyping({ title: "Revoke a service account", text, name, submit: "Revoke", act: () => call("DELETE", accountUrl(account.id)) })) note(`${name} is revoked`);
+    if (await confirmByTyping({ title: "Revoke a service account", text, name, submit: "Revoke", act: () => changeAccess("DELETE", accountUrl(account.id)) })) note(`${name} is revoked`);
   };
   const what = [h("strong", {}, name), h("code", { class: "soft" }, account.id), h("span", { class: "soft" }, account.description), h("span", { class: "facts soft" }, stateOf(account))];
   const [verb, picture] = account.is_disabled ? ["Enable", "play"] : ["Disable", "pause"];
   const actions = [
-    button("Edit", "edit", () => ask({ title: `Edit ${name}`, submit: "Save", ...termsForm(account, change) }), "Edit"),
+    button("Edit", "edit", () => ask({ title: `Edit ${name}`, submit: "Save", ...termsForm(account, { key: account.id }, change) }), "Edit"),
     button("New secret", "retry", () => rotate(account, accountUrl(account.id))),
-    button(verb, picture, () => call("POST", address, { json: { is_disabled: !account.is_disabled } }), verb),
+    button(verb, picture, () => changeAccess("POST", address, { json: { is_disabled: !account.is_disabled } }), verb),
   ];
   const reach = h("li", { class: "grant" }, account.policy ? `narrowed by a policy${account.policy_rules === "minio" ? " with MinIO's rules" : ""}` : "all permissions of its parent");
-  return itemRow(account.id, what, [reach], actions, button("", "remove", revoke, "Revoke"));
+  return itemRow(account.id, what, [reach], mayDo("admin:UpdateServiceAccount") ? actions : [], button("", "remove", revoke, "Revoke"));
 }
 
-/** Only changed fields are sent. @param {Key | null} account @param {(terms: object) => Promise<any>} save */
-function termsForm(account, save) {
+/** Only changed fields are sent. @param {Key | null} account @param {import("../access/policy_editor.js").Holder} holder @param {(terms: object) => Promise<any>} save */
+function termsForm(account, holder, save) {
   const name = editable(account?.name ?? "", { maxlength: 100, autofocus: true });
   const description = editable(account?.description ?? "", { maxlength: 256 });
   const expiry = expiryFields(account && isExpired(account) ? null : (account?.expires_unix_ms ?? 0));
-  const editor = new PolicyEditor(account?.policy ?? "", { rules: account?.policy_rules, examples: ACCOUNT_EXAMPLES });
+  const editor = new PolicyEditor(account?.policy ?? "", { holder, rules: account?.policy_rules, examples: ACCOUNT_EXAMPLES });
   const hint = h("p", { class: "soft" }, "Without a policy, the account has all permissions of its parent. With one, it has only those that the policy allows too.");
   const read = () => {
     const fields = Object.entries({ name: name.read(), description: description.read(), expires_unix_ms: expiry.read() });

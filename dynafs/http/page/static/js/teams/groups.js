@@ -1,14 +1,16 @@
 /** Groups: their members get the named policies that they have. */
 
+import { mayManageKeys } from "../access/allowed.js";
 import { keyOptions } from "../access/grants.js";
 import { ApiError, call } from "../api.js";
 import { h } from "../element.js";
 import { counted } from "../format.js";
 import { filteredList, itemRow, rowButtons, showList } from "../keys/list_view.js";
+import { changeAccess } from "../keys/lockout.js";
 import { ask, askText, confirmByTyping, note } from "../notes.js";
 import { chips, choose, choosePolicies, groupUrl } from "./names.js";
 
-/** @typedef {{name: string, is_disabled: boolean, members: string[], policies: string[], has_deny: boolean, from_minio: boolean}} Group */
+/** @typedef {{name: string, is_disabled: boolean, members: string[], policies: string[], has_deny: boolean, from_minio: boolean, disabled_members?: string[], expired_members?: string[]}} Group */
 
 /** @param {Context} context */
 export function showGroups(context) {
@@ -36,25 +38,26 @@ function groupRow(group, draw) {
     button("Named policies", "code", () => choosePolicies(name, groupUrl(name))),
     is_disabled ? button("Enable", "play", () => call("POST", `${groupUrl(name)}/enable`), "Enable") : button("Disable", "pause", () => disable(group), "Disable"),
   ];
-  return itemRow(name, [h("strong", {}, name), facts], [...chips("policy", group.policies), ...chips("member", members)], actions, button("", "remove", () => remove(group), "Delete"));
+  const held = [...chips("policy", group.policies), ...chips("member", members, { disabled: group.disabled_members, expired: group.expired_members })];
+  return itemRow(name, [h("strong", {}, name), facts], held, mayManageKeys() ? actions : [], mayManageKeys() && button("", "remove", () => remove(group), "Delete"));
 }
 
 /** @param {string} name */
 async function chooseMembers(name) {
   const [{ keys }, { members }] = await Promise.all([call("GET", "/v1/keys"), call("GET", groupUrl(name))]);
   const users = keyOptions(keys.filter((/** @type {Key} */ key) => !key.trust && !key.parent));
-  return choose(`Members of ${name}`, Object.entries(users), members, (add, remove) => call("POST", `${groupUrl(name)}/members`, { json: { add, remove } }));
+  return choose(`Members of ${name}`, Object.entries(users), members, (add, remove) => changeAccess("POST", `${groupUrl(name)}/members`, { json: { add, remove } }));
 }
 
 /** @param {Group} group */
 function disable({ name, from_minio }) {
   const effect = from_minio ? "As in MinIO, its members lose all their permissions, also those from elsewhere" : "Its members lose what its policies allow, and stay bound by what they deny";
   const content = [h("p", {}, `${effect}. This applies within 5 seconds, until the group is enabled again.`)];
-  return ask({ title: `Disable ${name}`, content, submit: "Disable", isDanger: true, read: () => call("POST", `${groupUrl(name)}/disable`) });
+  return ask({ title: `Disable ${name}`, content, submit: "Disable", isDanger: true, read: () => changeAccess("POST", `${groupUrl(name)}/disable`).then(() => true) });
 }
 
 /** @param {Group} group */
 async function remove({ name, members, has_deny }) {
   const text = `It has ${counted(members.length, "member")}. Their keys stay, but its policies stop applying to them within 5 seconds.${has_deny ? " This lifts a Deny, so they may be able to do more than now." : ""}`;
-  if (await confirmByTyping({ title: "Delete a group", text, name, submit: "Delete", act: () => call("DELETE", groupUrl(name)) })) note(`The group ${name} is deleted`);
+  if (await confirmByTyping({ title: "Delete a group", text, name, submit: "Delete", act: () => changeAccess("DELETE", groupUrl(name)) })) note(`The group ${name} is deleted`);
 }

@@ -5,6 +5,7 @@ import { call } from "../api.js";
 import { fill, h } from "../element.js";
 import { textInput } from "../fields.js";
 import { count } from "../format.js";
+import { changeAccess } from "../keys/lockout.js";
 import { ask } from "../notes.js";
 
 const CHIPS_MAX = 8;
@@ -13,10 +14,11 @@ const BOXES_MAX = 100;
 /** @param {string} name */
 export const groupUrl = (name) => `/v1/groups/${encodeURIComponent(name)}`;
 
-/** @param {string} kind @param {string[]} [names] */
-export function chips(kind, names = []) {
+/** @param {string} kind @param {string[]} [names] @param {Record<string, string[] | undefined>} [states] those that are not in force, by the word for it */
+export function chips(kind, names = [], states = {}) {
+  const marks = (/** @type {string} */ name) => Object.keys(states).filter((word) => states[word]?.includes(name)).map((word) => h("span", { class: "bad" }, ` (${word})`));
   const rest = names.length > CHIPS_MAX ? [h("li", { class: "soft" }, `and ${count(names.length - CHIPS_MAX)} more`)] : [];
-  return [...names.slice(0, CHIPS_MAX).map((name) => h("li", { class: "grant" }, `${kind}: ${name}`)), ...rest];
+  return [...names.slice(0, CHIPS_MAX).map((name) => h("li", { class: "grant" }, `${kind}: ${name}`, marks(name))), ...rest];
 }
 
 /**
@@ -48,13 +50,13 @@ export function choose(title, options, held, save) {
 
 /** @param {string} path of a list @param {string} kind its field @returns {Promise<[string, string][]>} */
 async function optionsOf(path, kind) {
-  return (await call("GET", path))[kind].map((/** @type {{name: string}} */ { name }) => [name, name]);
+  return (await call("GET", path))[kind].map((/** @type {{name: string, is_disabled?: boolean}} */ { name, is_disabled }) => [name, is_disabled ? `${name} (disabled)` : name]);
 }
 
 /** @param {string} name @param {string} path of a key or group */
 export async function choosePolicies(name, path) {
   const [options, { policies = [] }] = await Promise.all([optionsOf("/v1/named-policies", "policies"), call("GET", path)]);
-  return choose(`Named policies of ${name}`, options, policies, (attach, detach) => call("POST", `${path}/policies`, { json: { attach, detach } }));
+  return choose(`Named policies of ${name}`, options, policies, (attach, detach) => changeAccess("POST", `${path}/policies`, { json: { attach, detach } }));
 }
 
 /** @param {string} name @param {string} id of a key */
@@ -62,7 +64,7 @@ export async function chooseGroups(name, id) {
   const [options, { groups = [] }] = await Promise.all([optionsOf("/v1/groups", "groups"), call("GET", keyUrl(id))]);
   return choose(`Groups of ${name}`, options, groups, async (added, removed) => {
     // In this order, a key that moves to another group is never without that group's Deny.
-    for (const group of added) await call("POST", `${groupUrl(group)}/members`, { json: { add: [id] } });
-    for (const group of removed) await call("POST", `${groupUrl(group)}/members`, { json: { remove: [id] } });
+    for (const group of added) await changeAccess("POST", `${groupUrl(group)}/members`, { json: { add: [id] } });
+    for (const group of removed) await changeAccess("POST", `${groupUrl(group)}/members`, { json: { remove: [id] } });
   });
 }

@@ -1,10 +1,12 @@
 /** Named policies, and who has them. */
 
+import { mayManageKeys } from "../access/allowed.js";
 import { PolicyEditor } from "../access/policy_editor.js";
 import { call, readForEditing } from "../api.js";
 import { h } from "../element.js";
 import { field, textInput } from "../fields.js";
 import { filteredList, itemRow, rowButtons, showList } from "../keys/list_view.js";
+import { changeAccess } from "../keys/lockout.js";
 import { ask, confirmByTyping, note } from "../notes.js";
 import { chips } from "./names.js";
 
@@ -28,13 +30,13 @@ function policyRow({ name, rules, is_built_in, key_ids, groups }, draw) {
   const button = rowButtons(name, draw);
   const facts = [is_built_in && "Built in", rules === "minio" && "MinIO's rules", !key_ids.length && !groups.length && "Not attached"];
   const what = [h("strong", {}, name), h("span", { class: "facts soft" }, facts.map((fact) => fact && h("span", {}, fact)))];
-  const removal = is_built_in ? h("span", { class: "no-button" }) : button("", "remove", () => remove(name), "Delete");
-  return itemRow(name, what, [...chips("group", groups), ...chips("key", key_ids)], [button("Edit", "edit", () => editPolicy(name), "Edit")], removal);
+  const removal = is_built_in || !mayManageKeys() ? h("span", { class: "no-button" }) : button("", "remove", () => remove(name), "Delete");
+  return itemRow(name, what, [...chips("group", groups), ...chips("key", key_ids)], [mayManageKeys() && button("Edit", "edit", () => editPolicy(name), "Edit")], removal);
 }
 
 function makePolicy() {
   const name = textInput({ required: true, autofocus: true });
-  const editor = new PolicyEditor("", { isRequired: true });
+  const editor = new PolicyEditor("", { holder: { named: "" }, isRequired: true });
   const read = () => editor.save((policy) => call("PUT", policyUrl(name.value), { json: { policy }, headers: { "If-None-Match": "*" } }), "there is a policy with this name already.");
   return ask({ title: "New policy", content: [field("Name", name), editor.element], submit: "Save policy", hasChanges: () => editor.isChanged, read });
 }
@@ -42,9 +44,9 @@ function makePolicy() {
 /** @param {string} name */
 async function editPolicy(name) {
   const { value, headers } = await readForEditing(policyUrl(name));
-  const editor = new PolicyEditor(value.policy, { rules: value.rules, isRequired: true });
+  const editor = new PolicyEditor(value.policy, { holder: { named: name }, rules: value.rules, isRequired: true });
   const text = h("p", { class: "soft" }, "A change applies to all who have the policy within 5 seconds.");
-  const read = () => editor.isChanged && editor.save((policy) => call("PUT", policyUrl(name), { json: { policy }, headers }));
+  const read = () => editor.isChanged && editor.save((policy) => changeAccess("PUT", policyUrl(name), { json: { policy }, headers }));
   if (await ask({ title: `Policy “${name}”`, content: [text, editor.element], submit: "Save policy", hasChanges: () => editor.isChanged, read })) note("Policy saved");
 }
 
