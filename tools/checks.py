@@ -33,6 +33,7 @@ TYPED_TOOLS = (
     "tools/bench/cluster_size.py",
     "tools/bench/counted_cluster.py",
     "tools/bench/deployed",
+    "tools/bench/find.py",
     "tools/bench/growth.py",
     "tools/bench/policies.py",
     "tools/bench/sessions.py",

@@ -41,6 +41,7 @@ TASKS = {
     ),
     "Objects": (
         Entry("ls", "files.listing:ls", "List buckets, or the objects in one."),
+        Entry("find", "files.find:find", "Search for objects by name, size, time or tags."),
         Entry("put", "files.transfer:put", "Upload files."),
         Entry("get", "files.transfer:get", "Download an object or a folder."),
         Entry("cat", "files.transfer:cat", "Write objects to standard output."),
@@ -122,7 +123,7 @@ ENTRIES = {entry.name: entry for entries in TASKS.values() for entry in entries}
 EVERYDAY = frozenset({
     "serve", "credentials", "status", "dev", "ls", "put", "get", "cp", "mv", "rm", "sync", "du", "mb", "rb", "quorum",
     "lifecycle", "versioning", "restore", "trash", "key", "share", "join-token", "logs", "ring", "space", "explain",
-    "scrub", "hints", "audit",
+    "scrub", "hints", "audit", "find",
 })  # fmt: skip
 #: Set in a context's `meta` by `--help-all`.
 LISTS_ALL = "dynafs.lists_all"

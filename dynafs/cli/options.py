@@ -187,6 +187,9 @@ HumanReadableOption = Annotated[
     bool, typer.Option("--human-readable", "-h", help="No effect: sizes always have units.")
 ]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON.", callback=_inherited)]
+NullOption = Annotated[
+    bool, typer.Option("--null", "-0", help="Print only BUCKET/PATH, each followed by a NUL character.")
+]
 YesOption = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
 
 

@@ -24,6 +24,7 @@ from dynafs.client.requests.pages import Prefix, pages
 from dynafs.client.requests.retries import attempt, with_retries
 from dynafs.client.requests.urls import quoted, quoted_name
 from dynafs.client.restores import RestoreCalls
+from dynafs.client.search import SearchCalls
 from dynafs.client.source import LocalSource, can_reopen, open_source
 from dynafs.client.terms import write_terms
 from dynafs.client.uploads import UploadCalls
@@ -37,7 +38,7 @@ from dynafs.errors import AnswerUnexpected, ContentMismatch, DynafsError, Reques
 Source = bytes | bytearray | Path | LocalSource | AsyncIterator[bytes]
 
 
-class FileClient(RestoreCalls, VersionCalls, DeleteCalls, DeletedBucketCalls, UploadCalls):
+class FileClient(RestoreCalls, VersionCalls, DeleteCalls, DeletedBucketCalls, UploadCalls, SearchCalls):
     """Requests about files and buckets."""
 
     async def session(self, bucket: str = "") -> Session:

@@ -1,10 +1,12 @@
 """Files and folders as fsspec describes them: a dict for each."""
 
 import errno
+import re
 from collections.abc import Iterator
 from typing import Any, Protocol
 
 from dynafs.core.causality import Stamp
+from dynafs.core.files.name_pattern import PATTERN_LENGTH_MAX
 from dynafs.errors import AnswerUnexpected
 from dynafs.filesystem.os_errors import os_error
 
@@ -31,6 +33,18 @@ def split(path: str) -> tuple[str, str]:
     """Return bucket and name of BUCKET/NAME; both may be empty."""
     bucket, _, name = path.partition("/")
     return bucket, name
+
+
+def search_pattern(glob: str) -> str:
+    """Return a pattern for at least the objects that a glob within a bucket matches, or that are in matching folders.
+
+    It is empty where listings do better: for the names of one folder, and for all names in some folders.
+    """
+    wild = re.sub(r"^[^*?[]*", "", glob)
+    if ("**" not in wild and "/" not in wild) or not glob.rpartition("/")[2].strip("*"):
+        return ""
+    # The sets of fsspec differ in details, such as matching a slash.
+    return re.sub(r"(?s)\[.*]", "**", f"/{glob}")[: PATTERN_LENGTH_MAX - len("**")] + "**"
 
 
 def file_entry(path: str, found: Described) -> Entry:

@@ -4,7 +4,7 @@ import errno
 import os
 import posixpath
 from asyncio import to_thread
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, nullcontext, suppress
 from datetime import UTC, datetime
 from functools import partial
@@ -17,6 +17,7 @@ from fsspec.callbacks import DEFAULT_CALLBACK, Callback
 from fsspec.implementations.local import make_path_posix
 from fsspec.utils import isfilelike
 
+from dynafs.api.files import ListedFile
 from dynafs.client import DynafsClient, Prefix
 from dynafs.client.destination import open_destination
 from dynafs.client.durability import syncing_names
@@ -26,7 +27,7 @@ from dynafs.client.portable import folded, folds_names, is_file_name
 from dynafs.client.requests.retries import for_each
 from dynafs.config.user_files import user_path
 from dynafs.errors import RangeNotSatisfiable, ServerRefused
-from dynafs.filesystem.entries import Entry, file_entry, folder_entry, folders_between, of_file, split
+from dynafs.filesystem.entries import Entry, file_entry, folder_entry, folders_between, of_file, search_pattern, split
 from dynafs.filesystem.options import refuse_selectors
 from dynafs.filesystem.os_errors import os_error, os_errors, taken_for_pattern
 from dynafs.filesystem.session import Session
@@ -102,6 +103,11 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
         found.sort(key=lambda entry: str(entry["name"]))
         return found if detail else [entry["name"] for entry in found]
 
+    async def _glob(self, path: str, maxdepth: int | None = None, **options: Any) -> Any:
+        """Let the nodes pick the candidates, where fsspec would list everything, or folder by folder."""
+        pattern = "" if maxdepth is not None else search_pattern(split(self._strip_protocol(path))[1])
+        return await super()._glob(path, maxdepth, **options | ({"pattern": pattern} if pattern else {}))
+
     async def _find(
         self,
         path: str,
@@ -115,6 +121,13 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
         bucket, name = split(path)
         prefix = options.get("prefix") or ""
         is_detailed = options.get("detail", False)
+        # A node of an earlier release has no search, and a key may be allowed to list only folder by folder.
+        if (pattern := options.pop("pattern", "")) and bucket:
+            with suppress(FileNotFoundError, PermissionError):
+                start = (name and f"{name}/") + prefix
+                return await self.session.run(
+                    path, lambda client: _entries(path, client.find(bucket, start, name=pattern), withdirs=withdirs)
+                )
         if maxdepth is not None or not bucket:
             # fsspec would apply the prefix in each folder that it walks through.
             options |= {"prefix": prefix if maxdepth == 1 else "", "detail": True}
@@ -123,20 +136,8 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
             kept = {one: entry for one, entry in walked.items() if one == path or one.startswith(start)}
             return kept if is_detailed else list(kept)
 
-        async def entries(client: DynafsClient) -> dict[str, Entry]:
-            files: dict[str, Entry] = {}
-            folders: dict[str, Entry] = {}
-            async for one in client.list(bucket, (name and f"{name}/") + prefix):
-                if isinstance(one, Prefix):  # none was requested
-                    continue
-                full = f"{bucket}/{one.path}"
-                if not full.endswith("/"):
-                    files[full] = file_entry(full, one)
-                for folder in folders_between(path, full) if withdirs else ():
-                    if folder in folders:
-                        break
-                    folders[folder] = folder_entry(folder)
-            return folders | files
+        def entries(client: DynafsClient) -> Awaitable[dict[str, Entry]]:
+            return _entries(path, client.list(bucket, (name and f"{name}/") + prefix), withdirs=withdirs)
 
         found = dict[str, Entry]()
         with suppress(FileNotFoundError):  # there is no such bucket
@@ -344,3 +345,21 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
     def modified(self, path: str) -> datetime:
         """Return when a file was written."""
         return datetime.fromtimestamp(of_file(self.info(path))["mtime"], UTC)
+
+
+async def _entries(top: str, listed: AsyncIterator[ListedFile | Prefix], *, withdirs: bool) -> dict[str, Entry]:
+    """Return the entries of the files below a folder, and if wanted those of the folders that they lie in."""
+    files: dict[str, Entry] = {}
+    folders: dict[str, Entry] = {}
+    bucket = split(top)[0]
+    async for one in listed:
+        if isinstance(one, Prefix):  # none was requested
+            continue
+        full = f"{bucket}/{one.path}"
+        if not full.endswith("/"):
+            files[full] = file_entry(full, one)
+        for folder in folders_between(top, full) if withdirs else ():
+            if folder in folders:
+                break
+            folders[folder] = folder_entry(folder)
+    return folders | files

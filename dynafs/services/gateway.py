@@ -4,6 +4,7 @@ from dynafs.admin.provisioning.catalog import Catalog
 from dynafs.background.trash.lived_time import LivedTime
 from dynafs.config import Settings
 from dynafs.objects.catalog.aliases import Aliases
+from dynafs.objects.catalog.nominations import Nominations
 from dynafs.objects.contents.own_writes import OwnWriteReader
 from dynafs.objects.gateway import Authorizer, FileGateway, MultipartGateway
 from dynafs.objects.gateway.deletion import DeletionGateway
@@ -11,6 +12,7 @@ from dynafs.objects.gateway.history import HistoryGateway
 from dynafs.objects.gateway.import_check import ImportCheck
 from dynafs.objects.gateway.imports import ImportGateway
 from dynafs.objects.gateway.planner import Planner
+from dynafs.objects.gateway.search import SearchGateway
 from dynafs.objects.past.control import TrashControl
 from dynafs.objects.past.point_in_time import PastReader
 from dynafs.objects.past.present import PresentReader
@@ -44,6 +46,7 @@ class GatewayServices(RequestServices):
             self.clocks,
             settings.healing.tombstone_grace_s,
         )
+        self.search = SearchGateway(self.buckets, self.lister, Nominations(self.cluster), self.history, past)
         present = self.present = PresentReader(self.cluster, self.stamps, settings.cluster.max_clock_skew_ms)
         self._serve(present)
         self._lived = LivedTime(self.clock, self._store, 0 if self.status.is_unused else self._last_run_ms)

@@ -46,6 +46,7 @@ from dynafs.cluster.replica.batches import BatchService
 from dynafs.cluster.replica.forked_heads import ForkedHeads
 from dynafs.cluster.replica.fragments import FragmentService
 from dynafs.cluster.replica.manifests import ManifestService
+from dynafs.cluster.replica.nominations import NominationService
 from dynafs.cluster.replica.record_merge import Origin
 from dynafs.cluster.replica.records import RecordService
 from dynafs.cluster.replica.references import ReferenceService
@@ -72,6 +73,7 @@ class HealingServices(GatewayServices):
             self.record_service,
             BatchService(self.record_service),
             self._rows,
+            NominationService(self._store, self.fence, self.clock, self.dispatcher),
             self._manifests,
             self._reference_service,
             self._trees,

@@ -103,10 +103,10 @@ def test_typo_gets_a_suggestion():
 def test_help_lists_the_everyday_commands_and_one_for_each_question():
     text = CliRunner().invoke(app, ["--help"]).stdout
     listed = set(re.findall(r"^  ([a-z]\S+)  ", text, re.MULTILINE))
-    assert len(listed) == 29
+    assert len(listed) == 30
     assert {"status", "du", "space", "explain", "scrub", "hints", "quorum", "audit"} <= listed
     assert not {"census", "lost", "quota", "stat", "jobs"} & listed
-    assert f"`dynafs --help-all` lists {len(typer.main.get_command(app).commands) - 29} more" in text
+    assert f"`dynafs --help-all` lists {len(typer.main.get_command(app).commands) - 30} more" in text
 
 
 @pytest.mark.parametrize(

@@ -74,6 +74,7 @@ def test_only_probes_and_logins_are_open_and_only_operators_change_the_cluster()
             # A dry run only lists; the handler authorizes the writes.
             is_for_callers |= route.path == "/v1/restores/{bucket}"
             is_for_callers |= route.path == "/v1/policies/validate"  # it stores nothing
+            is_for_callers |= route.path.startswith("/v1/find")  # a listing whose criteria need a body
             is_for_callers |= route.path.startswith("/v1/login/")
             is_for_callers |= route.path.startswith("/v1/accounts")  # users with self-service manage their own
             needed = (Right.WRITE, Right.ADMIN, Right.CREATE) if is_of_bucket else (Right.OPERATE, Right.TOKEN)

@@ -4,6 +4,7 @@
 """
 
 import os
+import re
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager, suppress
 from pathlib import PureWindowsPath
@@ -72,6 +73,17 @@ def refuse_url(local: str, sources: Sequence[str], target: str, *, is_recursive:
     is_download = not is_url(target) and (is_plainly_local(target) or "/" not in target)
     advice = instead("put" if is_upload else "get" if is_download else "cp", sources, target, is_recursive=is_recursive)
     fail(f"'{local}' is in the cluster, but a local path belongs here", EXIT_USAGE, advice)
+
+
+def refuse_pattern(target: str, *, is_of_deleted: bool) -> None:
+    """Exit with a usage error if BUCKET/PREFIX, which has matched nothing, is probably meant as a pattern."""
+    if wildcard := re.search("[*?]", target):
+        folder = target[: target.rfind("/", 0, wildcard.start()) + 1]
+        rest = target.removeprefix(folder)
+        pattern = target.partition("/")[2] if "/" in rest else rest
+        words = [*filter(None, [folder]), "--name", pattern or "*", *["--deleted"] * is_of_deleted]
+        problem = f"no name begins with '{target}', where * and ? are plain characters"
+        fail(problem, EXIT_USAGE, [f"to search by a pattern: {shell_line(['dynafs', 'find', *words])}"])
 
 
 @asynccontextmanager

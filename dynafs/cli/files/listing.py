@@ -14,6 +14,7 @@ from dynafs.api.outcomes import Outcome
 from dynafs.api.times import iso_time, local_time
 from dynafs.api.versions import VersionEntry
 from dynafs.cli.connection import FileConnection, connected
+from dynafs.cli.files.advice import refuse_pattern
 from dynafs.cli.history.deleted_buckets import deleted_buckets, mention_deleted, print_deleted_buckets
 from dynafs.cli.history.options import (
     AtOption,
@@ -24,7 +25,7 @@ from dynafs.cli.history.options import (
     unavailable_lines,
     understood,
 )
-from dynafs.cli.options import HumanReadableOption
+from dynafs.cli.options import HumanReadableOption, NullOption
 from dynafs.cli.output import EXIT_USAGE, fail, human_size, split_target
 from dynafs.cli.targets import FileArgument, path_argument
 from dynafs.cli.terminal import err, out, print_null
@@ -40,9 +41,7 @@ def ls(
     recursive: Annotated[
         bool, typer.Option("--recursive", "-r", help="List all objects, also those with more / in their names.")
     ] = False,
-    null: Annotated[
-        bool, typer.Option("--null", "-0", help="Print only BUCKET/PATH, each followed by a NUL character.")
-    ] = False,
+    null: NullOption = False,
     long: Annotated[bool, typer.Option("--long", "-l", help="Show times also without a terminal.")] = False,
     _human_readable: HumanReadableOption = False,
     *,
@@ -63,6 +62,7 @@ def ls(
     if null and connection.as_json:
         fail("--null and --json: use one of them", EXIT_USAGE)
     bucket, _, prefix = target.partition("/")
+    refuse_pattern(bucket, is_of_deleted=deleted)
     delimiter = "" if recursive else "/"
     gaps = Gaps()
     if (versions or at is not None or (deleted and null)) and not bucket:
@@ -93,11 +93,16 @@ def ls(
     connection.show(rows, render)
     if gaps.exit_code:
         raise typer.Exit(gaps.exit_code)
+    if not rows:
+        refuse_pattern(target, is_of_deleted=deleted)
 
 
 async def _versions(client: FileClient, target: str, delimiter: str, *, is_trash: bool) -> list[VersionEntry | Prefix]:
     bucket, _, prefix = target.partition("/")
-    return await list_permitted(lambda start: client.list_versions(bucket, start, delimiter, trash=is_trash), prefix)
+    rows = await list_permitted(lambda start: client.list_versions(bucket, start, delimiter, trash=is_trash), prefix)
+    if not rows:
+        refuse_pattern(target, is_of_deleted=is_trash)
+    return rows
 
 
 def _print_rows(bucket: str, rows: list[ListedFile | Prefix | Bucket], *, has_nulls: bool, is_long: bool) -> None:

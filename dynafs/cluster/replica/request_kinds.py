@@ -31,6 +31,7 @@ from dynafs.core.wire.messages.ring import (
     ReadRing,
     ReportFailedDisk,
 )
+from dynafs.core.wire.messages.search import Nominate
 from dynafs.core.wire.messages.trash import ReadTrails
 from dynafs.core.wire.messages.trees import CompareRecords, CompareTrees, ReadLeaves
 
@@ -56,7 +57,7 @@ UNAFFECTED = (
 _VOUCHING = StoreRecord | StoreChunk | StatChunks | ScanRecords | CompareRecords | StoreWrites
 #: Requests that ask the receiver to coordinate a write.
 COMMITS = CommitVersion | CommitIf | CommitChange
-_LISTINGS = ListRecords | ListRanges | ReadRows | ReadTrails
+_LISTINGS = ListRecords | ListRanges | ReadRows | ReadTrails | Nominate
 #: Requests that read records for a quorum, including Paxos prepares and listings.
 READS = ReadRecord | ReadSummary | PrepareRecord | PrepareRecords | ConfirmRecords | _LISTINGS
 #: Requests whose replies the sender may combine into a quorum with an earlier reply from its own disk.

@@ -31,6 +31,8 @@ NAMES = {
     ("PUT", _BUCKET): "CreateBucket",
     ("GET", "/v1/files/{bucket}"): "ListObjects",
     ("POST", "/v1/files/{bucket}"): "PostObject",
+    ("POST", "/v1/find"): "FindObjects",
+    ("POST", "/v1/find/{bucket}"): "FindObjects",
     ("POST", "/v1/copies"): "CopyObject",
     ("POST", "/v1/deletes/{bucket}"): "DeleteObjects",
     ("GET", "/v1/versions/{bucket}"): "ListObjectVersions",

@@ -65,6 +65,7 @@ from dynafs.api.operating.trace_updates import TraceQuery
 from dynafs.api.outcomes import Outcome
 from dynafs.api.policies import AccessAnswer, AccessQuestion, PathAccess, PolicyDraft, PolicyProblems, PolicyText
 from dynafs.api.public import PublicClosure, PublicEntries
+from dynafs.api.search import FoundPage, Search
 from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec, SpecOutcome
 from dynafs.api.tags import FileTags, Tags
 from dynafs.api.teams import (
@@ -148,6 +149,7 @@ from dynafs.http.native.operating.trace import TraceRoutes
 from dynafs.http.native.operating.trust import TrustRoutes
 from dynafs.http.native.operating.who import WhoQuery, WhoRoutes
 from dynafs.http.native.outcomes import OutcomeRoutes, sent_key
+from dynafs.http.native.search import SearchRoutes
 from dynafs.http.native.tags import TagRoutes
 from dynafs.http.native.uploads import UploadRoutes, part_name, upload_id
 from dynafs.http.native.website import WebsiteRoutes
@@ -197,6 +199,14 @@ DELETES = Resource(DeleteRoutes, (
           queries.QuorumQuery, version_action=Action.DELETE_VERSION,
           takes=JsonBody(FilesToDelete, '{"files": [{"path": "a.txt"}, {"path": "logs/b.txt"}]}',
                          size_bytes_max=DELETES_SIZE_BYTES_MAX)),
+))  # fmt: skip
+
+_SEARCH = JsonBody(Search, '{"name": "*.pdf", "larger_bytes": 1000000}', is_required=False, size_bytes_max=LARGE)
+SEARCHES = Resource(SearchRoutes, (
+    Route("POST", "/v1/find", Action.LIST_BUCKETS, SearchRoutes.find, "Search all buckets for objects", FoundPage,
+          takes=_SEARCH, is_inquiry=True),
+    Route("POST", "/v1/find/{bucket}", Action.LIST_FILES, SearchRoutes.find, "Search a bucket for objects", FoundPage,
+          200, bucket_name, takes=_SEARCH, others=_BUCKET_STATE, version_action=Action.LIST_VERSIONS, is_inquiry=True),
 ))  # fmt: skip
 
 FORMS = Resource(FormRoutes, tuple(
@@ -777,7 +787,7 @@ RESOURCES: tuple[Resource[Any], ...] = (
     RECLAIM, RULE_WAITS, TRASH, DELETED_BUCKETS,
     RECOVERY, NODES, AUDIT, JOBS, ENCRYPTION, INTROSPECTION, *map(guarded, (TEAMS, ACCOUNTS, KEYS, POLICIES)),
     EVENTS, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS,
-    WHO,
+    WHO, SEARCHES,
     TAGS, ACLS, WEBSITE, TRACE, NOTIFICATIONS, TARGETS, OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,
 )  # fmt: skip
 #: {path: the path that it is another spelling of}

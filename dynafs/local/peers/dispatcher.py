@@ -17,6 +17,8 @@ class Dispatcher:
 
     def __init__(self) -> None:
         self._handlers: dict[type[Message], Handler[Any]] = {}
+        #: the requests so far
+        self.count = 0
 
     def register[Q: Message](self, kind: type[Q], handler: Handler[Q]) -> None:
         """Have a handler answer all requests of one type; each type has one handler."""
@@ -30,6 +32,7 @@ class Dispatcher:
 
         peer: the node that sent it, this one included.
         """
+        self.count += 1
         handler = self._handlers.get(type(request))
         if handler is None:
             raise LocalProtocolError(f"this node does not serve {type(request).__name__}")

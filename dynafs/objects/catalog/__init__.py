@@ -16,7 +16,7 @@ Map:
 - Their sizes: `usage`, `upload_usage`, `quotas`
 - Access to them: `bucket_access`, `public_access`, `acls`, `file_acls`, `policies`, `policy_support`
 - Access keys: `access_keys`, `key_records`, `key_changes`, `effective_keys`, `roles`, `sessions`, `logouts`, `links`
-- Listings: `listing`, `listing_draft`, `listing_slots`, `row_pages`, `page_round`, `page_shares`
+- Listings: `listing`, `listing_draft`, `listing_slots`, `row_pages`, `page_round`, `page_shares`, `nominations`
 - History: `versions`, `aliases`
 - The cluster's records: `keyring`, `targets`
 - Shared: `expiring_cache`, `cache_drops`, `all_members`, `upgrade_gate`

@@ -56,6 +56,7 @@ class _Round(NamedTuple):
     """The pages of one round, with the ring view and the quorum policy by which they are merged.
 
     unheard: the nodes that the round did not ask, or did not wait for.
+    is_sifted: whether the pages have only the rows that match a search.
     """
 
     request: ListRecords
@@ -63,6 +64,7 @@ class _Round(NamedTuple):
     view: RingView
     policy: QuorumPolicy
     unheard: list[str]
+    is_sifted: bool = False
 
     @property
     def quorum(self) -> QuorumPolicy:
@@ -167,6 +169,14 @@ class ListingReader:
             )
             await gather_bounded(merges, min(len(wanted), MERGES_AT_ONCE))
         return [draft.listing() for draft in drafts]
+
+    async def decide(self, bucket: str, pages: list[Page], replies: Replies) -> Listing:
+        """Return the objects among the names that nodes have nominated, as far as all their pages reach."""
+        names = sum(len(page.records) for page in pages)
+        draft = Draft(bucket, PathRange("", "", b"", names), names, with_markers=False)
+        request = draft.wanted(names).request
+        await self._merge(_Round(request, pages, replies.view, replies.policy, replies.unheard, is_sifted=True), draft)
+        return draft.listing()
 
     async def _advance(self, of: _Round, draft: Draft) -> None:
         room = draft.room
@@ -351,7 +361,8 @@ def _nodes_to_ask(of: _Round, one: _Candidate, nodes: list[str]) -> list[str]:
     if not of.policy.is_available:
         unknown = [node for node in owners if node not in one.known]
         return unknown if unknown and not _is_settled(of, one, merged.newest) else []
-    if len(owners) >= of.quorum.r and all(node in one.known for node in owners):
+    # A fallback node shows its newer version in a listing, but does not nominate one that no longer matches.
+    if not of.is_sifted and len(owners) >= of.quorum.r and all(node in one.known for node in owners):
         return []
     holders = of.view.owners_and_fallbacks(one.place)
     return [node for node in nodes if node in holders and node not in one.known]

@@ -30,7 +30,7 @@ _page_decoder = msgspec.msgpack.Decoder(list[tuple[str, bytes]])
 _pages_decoder = msgspec.msgpack.Decoder(list[tuple[list[tuple[str, bytes]], bool]])
 _rows_decoder = msgspec.msgpack.Decoder(list[bytes])
 #: {encoded row: record}: most owners return equal rows, which are decoded once
-_Known = dict[bytes, Record]
+KnownRows = dict[bytes, Record]
 
 
 class Wanted(NamedTuple):
@@ -65,7 +65,7 @@ class Page(NamedTuple):
 
 def pages_in(replies: Replies, request: ListRecords) -> Awaitable[list[Page]]:
     """Return each node's page. Raises like `Replies.check`."""
-    known = _Known()
+    known = KnownRows()
 
     def read(node: str, reply: Message, body: bytes) -> Page:
         if not isinstance(reply, ListReply):
@@ -107,7 +107,7 @@ class RowSource:
 
         def request_to(node: str) -> tuple[ListRecords, bytes]:
             rows = wanted.rows_of(node, view)
-            size_bytes = _page_size_bytes(view)
+            size_bytes = page_size_bytes(view)
             return replace(wanted.request, limit=rows, ring_version=view.version, size_bytes_max=size_bytes), b""
 
         replies = Replies(self._cluster, self._paces, request_to, policy, view)
@@ -123,14 +123,14 @@ class RowSource:
         Raises the same errors as `Replies.check`.
         """
         listings = [one.request for one in wanted]
-        known = _Known()
+        known = KnownRows()
 
         def request_to(node: str) -> tuple[ListRanges, bytes]:
             ranges = [
                 PathRange(one.request.prefix, one.request.delimiter, one.request.after, one.rows_of(node, view))
                 for one in wanted
             ]
-            request = ListRanges(listings[0].bucket, view.version, listings[0].with_markers, _page_size_bytes(view))
+            request = ListRanges(listings[0].bucket, view.version, listings[0].with_markers, page_size_bytes(view))
             return request, msgspec.msgpack.encode(ranges)
 
         def read(node: str, _: Message, body: bytes) -> list[Page]:
@@ -173,7 +173,7 @@ class RowSource:
 def one_round_of(wanted: Iterable[Wanted], view: RingView) -> list[Wanted]:
     """Return the first listings, as many as can share one request to each node."""
     found = []
-    room_bytes = _page_size_bytes(view)
+    room_bytes = page_size_bytes(view)
     for one in islice(wanted, ROWS_MAX):
         found.append(one)
         room_bytes -= len(one.request.prefix.encode()) + len(one.request.after)
@@ -182,18 +182,31 @@ def one_round_of(wanted: Iterable[Wanted], view: RingView) -> list[Wanted]:
     return found
 
 
-def _page_size_bytes(view: RingView) -> int:
+def page_size_bytes(view: RingView) -> int:
+    """Return the size limit of one node's page."""
     return max(ROUND_SIZE_BYTES // max(len(view.nodes) - 1, 1), 1)
 
 
-def _read_page(node: str, request: ListRecords, reply: ListReply, rows: list[tuple[str, bytes]], known: _Known) -> Page:
-    """Return a node's page. Raises RemoteProtocolError."""
+def records_in(body: bytes, known: KnownRows) -> dict[str, Record]:
+    """Return the records in the body of a page, by path. Raises RemoteProtocolError."""
+    return _records(_decoded(_page_decoder, body), known)
+
+
+def _records(rows: list[tuple[str, bytes]], known: KnownRows) -> dict[str, Record]:
     records: dict[str, Record] = {}
     for path, data in rows:
         record = known.get(data)
         if record is None:
             record = known[data] = decode_record(data)
         records[path] = record
+    return records
+
+
+def _read_page(
+    node: str, request: ListRecords, reply: ListReply, rows: list[tuple[str, bytes]], known: KnownRows
+) -> Page:
+    """Return a node's page. Raises RemoteProtocolError."""
+    records = _records(rows, known)
     gaps = _gaps(records, request) if request.delimiter else {}
     if reply.is_end or not records:
         return Page(node, records, None if reply.is_end else request.after, gaps)

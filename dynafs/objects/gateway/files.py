@@ -22,6 +22,7 @@ from dynafs.core.quorum import ALL_OWNERS, QuorumPolicy
 from dynafs.errors import NotFound, OutcomeUnknown, PreconditionFailed, RequestInvalid
 from dynafs.objects.catalog.buckets import Buckets
 from dynafs.objects.catalog.listing import Listing, ListingReader
+from dynafs.objects.catalog.versions import start_after
 from dynafs.objects.contents.assembly import AssemblyServices
 from dynafs.objects.contents.chunker import BodyInfo
 from dynafs.objects.contents.download import Download
@@ -176,13 +177,13 @@ class FileGateway:
         """
         return await self._lister.page("", prefix, delimiter, after, limit, self._buckets.own_quorum)
 
-    async def all_buckets(self) -> AsyncIterator[tuple[str, Version]]:
-        """Yield the name of every bucket and the current version of its record.
+    async def all_buckets(self, first: str = "") -> AsyncIterator[tuple[str, Version]]:
+        """Yield the name of every bucket from `first` on, and the current version of its record.
 
         It serves checks of all buckets' access rules, such as the search for public ones.
         Raises ReadQuorumLost.
         """
-        after: bytes | None = b""
+        after: bytes | None = start_after(first, "", "", is_included=True)
         while after is not None:
             page = await self.list_buckets("", "", after, PAGE_BUCKETS)
             for bucket in page.files:

@@ -178,7 +178,7 @@ class HistoryGateway:
 
         selection: lists only the files with such changes since then, as they were before those.
         """
-        moment = await self._moment(bucket, at_ms, trash, selection)
+        moment = await self.moment(bucket, at_ms, trash, selection)
         page = await self._past.page(moment, prefix, delimiter, after, limit)
         versions = [file.then for file in page.files if file.then is not None]
         unavailable = [file.path for file in page.files if file.is_unavailable]
@@ -188,7 +188,7 @@ class HistoryGateway:
 
     async def list_trashed(self, trash: Trash, prefix: str, delimiter: str, after: str, limit: int) -> VersionListing:
         """Return the versions that the trash has of up to `limit` files after a path, and common prefixes."""
-        moment = await self._moment(trash.bucket, 0, trash)
+        moment = await self.moment(trash.bucket, 0, trash)
         if moment.trash is None:
             return VersionListing([], [], None)
         page = await self._past.ended(
@@ -199,7 +199,7 @@ class HistoryGateway:
 
     async def trashed_of(self, trash: Trash, path: str) -> VersionListing:
         """Return the versions that the trash has of one file."""
-        files = await self._ended(await self._moment(trash.bucket, 0, trash), path)
+        files = await self._ended(await self.moment(trash.bucket, 0, trash), path)
         return VersionListing([file.then for file in files if file.then is not None], [], None)
 
     async def last_alike(self, trash: Trash, path: str, version: Version) -> Version:
@@ -214,7 +214,7 @@ class HistoryGateway:
 
     async def version_of(self, name: FileName, version_id: str, trash: Trash) -> Version:
         """Return the version with an id, from the trash if it has ended. Only then has it an `end`. Raises NotFound."""
-        file = await self._by_id(await self._moment(name.bucket, 0, trash), name.path, version_id)
+        file = await self._by_id(await self.moment(name.bucket, 0, trash), name.path, version_id)
         assert file.then is not None
         return await self._read_entry(trash, file.entry) if file.entry else file.then.version
 
@@ -245,7 +245,7 @@ class HistoryGateway:
 
         Raises NotFound: for a "file" if the object did not exist then, and for a "version" if that was not kept.
         """
-        moment = await self._moment(name.bucket, at_ms, trash)
+        moment = await self.moment(name.bucket, at_ms, trash)
         for _ in range(READ_ATTEMPTS_MAX):
             file = await self._past.file(moment, name.path)
             if file is not None and file.error is not None:
@@ -272,7 +272,7 @@ class HistoryGateway:
         Raises RequestInvalid for a malformed cursor, and BucketStateInvalid without a trash or enabled versioning.
         """
         await authorize(Action.LIST_VERSIONS, wanted.bucket, wanted.prefix)
-        moment = await self._moment(wanted.bucket, wanted.at_ms, wanted.trash, wanted.selection)
+        moment = await self.moment(wanted.bucket, wanted.at_ms, wanted.trash, wanted.selection)
         if moment.trash is None:
             await check_undoable(self._buckets, wanted.bucket)
         started_ms, last_path = _parse_cursor(after)
@@ -341,9 +341,10 @@ class HistoryGateway:
         quorum = trash.former_quorum or await self._quorum(trash.bucket)
         return quorum.asking(r=ALL_OWNERS) if quorum.is_available else quorum
 
-    async def _moment(
+    async def moment(
         self, bucket: str, at_ms: int, trash: Trash | None = None, selection: Selection = ALL_CHANGES
     ) -> Moment:
+        """Return a bucket at a time."""
         versioning = UNVERSIONED if trash and trash.is_of_deleted else await self._buckets.versioning(bucket)
         now_ms = self._clock.wall_ms()
         if trash is not None and trash.keep_s:

@@ -7,6 +7,7 @@ This is no snapshot: the time is as exact as the nodes' clocks.
 
 from collections.abc import Sequence
 from functools import partial
+from itertools import takewhile
 from typing import NamedTuple
 
 from dynafs.core.causality import Stamp
@@ -59,9 +60,15 @@ class PastReader:
 
     async def file(self, moment: Moment, path: str) -> PastFile | None:
         """Return one file, None if there is no trace of it."""
-        start = start_after(path, "", "", is_included=True)
-        (page,) = await self._read(moment, [PathRange(path, "", start, 1)])
-        return next(iter(await self._resolve(moment, [one for one in page.trails if one.path == path])), None)
+        return next(iter((await self.files(moment, [path])).files), None)
+
+    async def files(self, moment: Moment, paths: Sequence[str]) -> PastPage:
+        """Return those of some ascending paths that have a trace. The page has a cursor if not all of them fit."""
+        ranges = [PathRange(path, "", start_after(path, "", "", is_included=True), 1) for path in paths]
+        pages = list(takewhile(lambda page: page.last != "", await self._read(moment, ranges))) if paths else []
+        trails = [one for path, page in zip(paths, pages, strict=False) for one in page.trails if one.path == path]
+        after = paths[len(pages) - 1] if len(pages) < len(paths) else None
+        return PastPage(await self._resolve(moment, trails), [], after)
 
     async def page(self, moment: Moment, prefix: str, delimiter: str, after: str, limit: int) -> PastPage:
         """Examine up to `limit` files and common prefixes after a cursor."""

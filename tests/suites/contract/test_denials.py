@@ -42,6 +42,9 @@ NATIVE = {
         ("ListBucketVersions", "prefix=dir/&at=$then"),
     ],
     "GET /v1/files/{bucket}": [("ListBucket", "prefix=dir/"), ("ListBucketVersions", "prefix=dir/&at=$then")],
+    "POST /v1/find/{bucket}": [
+        ("ListBucket", {"prefix": "dir/"}), ("ListBucketVersions", {"prefix": "dir/", "deleted": True}),
+    ],
     "GET /v1/versions/{bucket}": [("ListBucketVersions", "prefix=dir/")],
     "GET /v1/versions/{bucket}/{path}": [("ListBucketVersions", "")],
     "POST /v1/restores/{bucket}": [(one, RESTORE) for one in ("ListBucketVersions", "GetObjectVersion", "PutObject")],
@@ -81,6 +84,7 @@ NATIVE = {
 NATIVE_BUCKETS = {
     "GET /v1/files": "ListAllMyBuckets",
     "GET /v1/buckets": "ListAllMyBuckets",
+    "POST /v1/find": "ListAllMyBuckets",
     "GET /v1/events": "ListBucket",
     "GET /v1/watch/{bucket}": "ListenBucketNotification",
     "GET /v1/buckets/{bucket}/notifications": "GetBucketNotification",

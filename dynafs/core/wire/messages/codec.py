@@ -99,6 +99,7 @@ from dynafs.core.wire.messages.ring import (
     ShareKeptKeys,
 )
 from dynafs.core.wire.messages.scans import PlannedScan, PlanScan, ScannedUses, ScanUses
+from dynafs.core.wire.messages.search import Nominate, Nominees
 from dynafs.core.wire.messages.trash import (
     FollowLedgers,
     LimitTrash,
@@ -128,6 +129,7 @@ Request = (
     | ListRecords
     | ListRanges
     | ReadRows
+    | Nominate
     | ReadTrails
     | FollowLedgers
     | ReadTimes
@@ -188,6 +190,7 @@ Reply = (
     | ListReply
     | RangePages
     | RowsReply
+    | Nominees
     | TrailPages
     | NodeTimes
     | FileCounts

@@ -92,9 +92,24 @@ async def as_listed_version(access: Access, trash: Trash | None, bucket: str, pa
     version = await as_listed(access, Action.LIST_VERSIONS, bucket, path, version)
     if trash is None or version.end is None:
         return version
-    if (trash.former_policy and trash.former_policy.has_deny) or await _reads_tags(access, trash):
-        return without_metadata(version)  # `confirm_version` would take a read for each row
+    if await _takes_confirmation(access, trash):
+        return without_metadata(version)
     return await as_listed(access, Action.LIST_FILES, bucket, path, version)
+
+
+async def shows_version_tags(access: Access, trash: Trash | None, bucket: str, path: str, version: Version) -> bool:
+    """Return whether the tags of a listed version may be read, which may be in the trash."""
+    if not await access.allows(Action.GET_VERSION_TAGS, bucket, path, file=version):
+        return False
+    if trash is None or version.end is None:
+        return True
+    is_allowed = await access.allows(Action.GET_FILE_TAGS, bucket, path, file=version)
+    return is_allowed and not await _takes_confirmation(access, trash)
+
+
+async def _takes_confirmation(access: Access, trash: Trash) -> bool:
+    """Return whether only `confirm_version` can tell what may be read, which would take a read for each row."""
+    return bool(trash.former_policy and trash.former_policy.has_deny) or await _reads_tags(access, trash)
 
 
 def ending(time: int, by: Provenance | None, *, is_delete: bool) -> Ending:
