@@ -51,7 +51,8 @@ QUOTA_LIFETIME_S = 5.0
 USAGE_LIFETIME_S = 1.0
 #: Cached quotas; the least recently read one is dropped.
 CACHED_MAX = 10_000
-#: Restores may fill this multiple of a quota, because the damage may have used it up. Each version fits once more.
+#: Restores and renames may fill this multiple of a quota, so that each version fits once more. They store no new
+#: contents, and a quota would otherwise stop them halfway through a folder.
 RESTORE_FACTOR = 2
 
 
@@ -167,7 +168,7 @@ class Quotas:
             return
         files = 1 - before.files
         more_bytes = size_bytes - before.size_bytes
-        quota = known.quota.times(RESTORE_FACTOR) if is_restored else known.quota
+        quota = known.quota.times(RESTORE_FACTOR) if is_restored or is_renamed else known.quota
         exceeds_files = files > 0 and not quota.allows(usage.files + files, 0)
         exceeds_size = more_bytes > 0 and not quota.allows(0, usage.size_bytes + more_bytes)
         if exceeds_files or exceeds_size:

@@ -85,17 +85,23 @@ async def test_each_version_counts_once_and_markers_never(bucket):
         await until_equal(left, bucket.usage)
 
 
-async def test_overwrites_and_renames_free_no_quota(bucket):
+async def test_overwrites_free_no_quota(bucket):
     await bucket.put(bytes(60))
     await bucket.services.quotas.set("demo", Quota(size_bytes_max=100_100))
     with pytest.raises(QuotaExceeded):
         await bucket.put(bytes(50))
-    code, _, err = await dynafs("mv", "demo/f", "demo/g", url=bucket.url)
-    assert (code, "quota" in err) == (1, True)
     await bucket.delete()
     await bucket.services.versioning.set_mode("demo", VersioningMode.SUSPENDED)
     await bucket.put(LARGE)
     assert await bucket.usage() == (2, 100_060)
+
+
+async def test_renames_may_fill_twice_the_quota(bucket):
+    await bucket.services.quotas.set("demo", Quota(size_bytes_max=100_000))
+    assert (await dynafs("mv", "demo/f", "demo/g", url=bucket.url))[0] == 0
+    for command in ("cp", "mv"):
+        code, _, err = await dynafs(command, "demo/g", "demo/h", url=bucket.url)
+        assert (code, "quota" in err) == (1, True)
 
 
 async def test_census_and_explain_find_damage_in_an_old_version(bucket, session, monkeypatch):
