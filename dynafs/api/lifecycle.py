@@ -34,15 +34,29 @@ class DueCount(msgspec.Struct, frozen=True):
     is_complete: bool = True
 
 
+class WaitingChange(msgspec.Struct, frozen=True):
+    """One change of lifecycle rules that waits.
+
+    rule_ids: the rules that it has changed.
+    earlier: the rules to store in order to cancel only this change.
+    is_for_suspension: if true, it is cancelled by enabling versioning again.
+    """
+
+    rule_ids: list[str]
+    earlier: Lifecycle
+    is_for_suspension: bool
+
+
 class RuleWait(msgspec.Struct, frozen=True):
     """The waiting period of lifecycle rules that delete more than before.
 
     rule_ids: the rules that are waiting.
     until_unix_ms: when the last of them starts, or null if none is waiting.
-    earlier: the rules to store in order to cancel the change.
+    earlier: the rules to store in order to cancel all changes that wait.
     is_for_suspension: if true, the change is cancelled by enabling versioning again.
     is_paused: whether the job `lifecycle` is paused, so that no rule deletes anything.
     older_nodes: always empty.
+    latest: the most recent of the changes, or null if none is waiting.
     """
 
     rule_ids: list[str]
@@ -51,6 +65,7 @@ class RuleWait(msgspec.Struct, frozen=True):
     is_for_suspension: bool
     is_paused: bool
     older_nodes: list[str]
+    latest: WaitingChange | None = None
 
 
 class RulePreview(msgspec.Struct, frozen=True):

@@ -17,14 +17,14 @@ from collections.abc import AsyncIterator
 
 from msgspec import UNSET
 
-from dynafs.api.lifecycle import DueCount, RulePreview, RuleProposal, RuleWait
+from dynafs.api.lifecycle import DueCount, RulePreview, RuleProposal, RuleWait, WaitingChange
 from dynafs.background.expiry.bucket_pass import PassServices
 from dynafs.background.expiry.due_count import DueCounter, due_in_words
 from dynafs.background.expiry.rule_changes import RuleChanges
 from dynafs.cluster.jobs.job import Job
 from dynafs.cluster.membership.peer_clocks import PeerClocks
 from dynafs.core.files import Version
-from dynafs.core.files.dated_rules import SETTING, DatedRules
+from dynafs.core.files.dated_rules import SETTING, DatedRules, Lasts
 from dynafs.core.files.keep_rule import with_keep_days
 from dynafs.core.files.lifecycle import Lifecycle
 from dynafs.core.files.rule_clauses import deletes
@@ -75,13 +75,16 @@ class RuleWaits:
         """Return the API's description of the clauses that still wait at a time."""
         is_still_waiting = self._dates.lasts_at(now_ms)
         waiting = dated.waiting(is_still_waiting)
+        everything = _change(dated, is_still_waiting)
+        latest_ms = max((dated_clause.since_ms for dated_clause in waiting), default=None)
         return RuleWait(
-            rule_ids=list(dict.fromkeys(dated_clause.clause.id for dated_clause in waiting)),
-            until_unix_ms=max((self._dates.end_ms(dated_clause.since_ms) for dated_clause in waiting), default=None),
-            earlier=dated.without_waits(is_still_waiting),
-            is_for_suspension=dated.waits_for_suspension(is_still_waiting),
+            rule_ids=everything.rule_ids,
+            until_unix_ms=None if latest_ms is None else self._dates.end_ms(latest_ms),
+            earlier=everything.earlier,
+            is_for_suspension=everything.is_for_suspension,
             is_paused=self._job.status.is_paused,
             older_nodes=[],
+            latest=None if latest_ms is None else _change(dated, lambda since_ms: since_ms == latest_ms),
         )
 
     async def preview(self, bucket: str, change: RuleProposal, *, may_list: bool = True) -> RulePreview:
@@ -178,6 +181,12 @@ class RuleWaits:
         if names[LINES_MAX:]:
             closing_lines.append(f"rules also wait in {', '.join(sorted(names[LINES_MAX:]))}")
         return [*(_line(name, waits[name], now_ms) for name in names[:LINES_MAX]), *closing_lines]
+
+
+def _change(dated: DatedRules, lasts: Lasts) -> WaitingChange:
+    """Describe the clauses whose dates a function selects, and how to undo them."""
+    rule_ids = list(dict.fromkeys(dated_clause.clause.id for dated_clause in dated.waiting(lasts)))
+    return WaitingChange(rule_ids, dated.without_waits(lasts), dated.waits_for_suspension(lasts))
 
 
 def _line(bucket: str, wait: RuleWait, now_ms: int) -> str:
