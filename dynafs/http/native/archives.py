@@ -61,7 +61,8 @@ class ArchiveRoutes:
             first = await anext(pieces, None)
             if first is None:
                 raise NotFound("file", f"{bucket}/{query.prefix[:200]}")
-            title = query.prefix.rstrip("/").rpartition("/")[2] or bucket
+            folder = query.prefix + (names[0] if len(names) == 1 and names[0].endswith("/") else "")
+            title = folder.rstrip("/").rpartition("/")[2] or bucket
             fields = {
                 "Content-Type": "application/zip",
                 "Content-Disposition": f"attachment; filename*=UTF-8''{quote(title, safe='')}.zip",

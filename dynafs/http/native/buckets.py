@@ -24,7 +24,7 @@ from dynafs.core.files.name import check_bucket, common_prefix
 from dynafs.core.files.quota import COUNTS_UPLOADS, Quota
 from dynafs.core.files.versioning import Versioning, versioning_of
 from dynafs.core.files.website import SETTING as WEBSITE
-from dynafs.errors import NotFound, ReadQuorumLost, RequestInvalid
+from dynafs.errors import BucketExists, NotFound, ReadQuorumLost, RequestInvalid
 from dynafs.http.access.callers import made_by
 from dynafs.http.access.conditions import (
     listing_facts,
@@ -66,11 +66,17 @@ class BucketRoutes:
         buckets = self._services.buckets
         caller = call.caller
         default = buckets.default
+        headers = call.request.headers
+        must_be_new = write_condition_of(headers) is not None
+        if must_be_new and ("If-Match" in headers or headers["If-None-Match"] != "*"):
+            raise RequestInvalid("If-None-Match", "a bucket has no ETag, so the only condition is If-None-Match: *")
         with suppress(NotFound):
             # The request that made a bucket can be repeated after the default has changed.
             existing = await buckets.find(call.target)
             default = msgspec.structs.replace(default, chunk_size_bytes=existing.chunk_size_bytes)
             await call.access.require(Action.RECREATE_BUCKET, call.target)
+            if must_be_new:
+                raise BucketExists(f"there is already a bucket named {call.target}", bucket=call.target)
         given = {name: value for name, value in msgspec.structs.asdict(call.body).items() if value is not UNSET}
         await buckets.make(call.target, msgspec.structs.replace(default, **given), made_by(caller, call.target))
         await call.access.require(Action.RECREATE_BUCKET, call.target)

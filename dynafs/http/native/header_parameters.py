@@ -29,6 +29,7 @@ WRITE_CONDITIONS = (
 RULES_CONDITION = (HeaderField("If-Match", "412 unless the setting still has the ETag that a GET returned", _TAGS),)
 NAMED_CONDITIONS = (*RULES_CONDITION, HeaderField("If-None-Match", "`*`: 412 if another one has this name", _TAGS))
 QUOTA_CONDITION = (HeaderField("If-Match", '412 unless the limits are "FILES/BYTES", such as "1000/null"', _TAGS),)
+NEW_BUCKET_CONDITION = (HeaderField("If-None-Match", "`*`: 409 if the bucket exists", _TAGS),)
 #: Of writes that may be repeated.
 REPEATABLE = (
     HeaderField(

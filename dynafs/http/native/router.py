@@ -241,7 +241,7 @@ def allowed_methods(methods: Iterable[str]) -> str:
 
 
 def _operation(route: AnyRoute, owner: object, limits: Mapping[str, int]) -> _Operation:
-    takes_conditions = any(one.name == "If-Match" for one in route.headers)
+    takes_conditions = any(one.name in ("If-Match", "If-None-Match") for one in route.headers)
     query = QueryParser(route.query, limits, is_read=route.method in ("GET", "HEAD"))
     name = operation_name(route.method, route.path)
     return _Operation(route, MethodType(route.handler, owner), query, takes_conditions, name)

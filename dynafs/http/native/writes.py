@@ -1,7 +1,7 @@
 """What the header fields of a native request say about a write."""
 
 from dynafs.api.files import BY_MASTER_KEY
-from dynafs.api.headers import ENCRYPTION
+from dynafs.api.headers import CONTEXT, ENCRYPTION
 from dynafs.cluster.admission.reservation import Client
 from dynafs.core.files import FileName
 from dynafs.errors import RequestInvalid
@@ -12,7 +12,7 @@ from dynafs.http.native.queries import QuorumQuery
 from dynafs.http.routing.parameters import context_of
 from dynafs.objects.contents.outcomes import RequestKey
 from dynafs.objects.gateway import SSE_S3, BodyInfo, Encryption, QuorumOverride, Write
-from dynafs.objects.gateway.requests import NO_OVERRIDE
+from dynafs.objects.gateway.requests import NO_OVERRIDE, Replaces
 
 
 async def write_of(
@@ -20,7 +20,8 @@ async def write_of(
 ) -> Write:
     """Return the write that a request or a part of a form asks for. Raises RequestInvalid."""
     quorum = NO_OVERRIDE if query is None else QuorumOverride(query.r, query.w, query.consistency)
-    seen = context_of(headers, access.services.context_tokens, name)
+    replaces_all = headers.getall(CONTEXT, []) == ["*"]
+    seen = Replaces.CURRENT if replaces_all else context_of(headers, access.services.context_tokens, name)
     condition = write_condition_of(headers)
     creates_bucket = await access.may_create_bucket(name)
     return Write(
