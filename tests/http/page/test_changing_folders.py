@@ -150,6 +150,6 @@ async def test_folder_delete_keeps_later_writes(open_page: OpenPage, expect: Any
     await page.get_by_role("row", name="logs").click()
     await page.route("**/v1/files/refilled?prefix=logs%2F", write_first)
     await page.keyboard.press("Delete")
-    await expect(page.get_by_text("Kept 1 object")).to_be_visible(timeout=20_000)
+    await expect(page.get_by_text("logs/late: It was written meanwhile")).to_be_visible(timeout=20_000)
     listed = await (await page.request.get("/v1/files/refilled")).json()
     assert [one["path"] for one in listed["files"]] == ["logs/late"]

@@ -130,11 +130,14 @@ async def test_folder_is_restored_to_a_point_in_time_and_back(open_page, expect,
     is_stopped = False
     await page.route("**/v1/restores/*", hold)
     await press(page, "Restore", "Stop")
-    await expect(page.get_by_role("dialog", include_hidden=True)).to_have_count(0)
+    await expect(page.get_by_text("Stopping…").first).to_be_visible()
     first, is_stopped = await held.get(), True
     await first.fallback()
-    await expect(page.get_by_role("dialog", name="Partly restored")).to_contain_text("1 object restored")
-    await press(page, "Done", "Restore folder…", "Preview", "Restore")
+    await expect(page.get_by_role("dialog", name="Not finished")).to_contain_text(
+        re.compile(r"1 object restored.*2 objects left.*in/new.txt: It will be deleted")
+    )
+    await press(page, "Continue")
+    await expect(page.get_by_role("dialog", name="Restored")).to_be_visible()
     await page.get_by_role("link", name="as it was before").click()
     await loaded(page)
     assert await contents(page, "past") == {"in/a.txt": "good", "in/deep/b.txt": "good", "out.txt": "bad"}

@@ -2,12 +2,11 @@
  * A list of rows that stays quick with 100,000 of them: only those in sight are elements.
  *
  * One row has the focus, several may be selected: arrows, Home, End, Page Up and Down move; Shift extends; Space and
- * Ctrl+click toggle; Ctrl+A selects all; Enter opens.
+ * Ctrl+click toggle; Ctrl+A selects all; Enter opens. On a touch screen, a tap opens a folder, and each row has a box to select it.
  */
 
 import { h, redraw } from "./element.js";
 
-const ROW_HEIGHT_PX = 36;
 /** Rows made beyond each edge of what is in sight. */
 const MARGIN = 8;
 
@@ -35,6 +34,8 @@ export class Grid {
     this.chosen = new Set();
     this.at = 0;
     this.anchor = 0;
+    /** the row of the last single click; the second half of a double tap may land in the next folder */
+    this.clicked = NaN;
     /** @type {T[]} */
     this.inHand = [];
     this.spacer = h("div", { class: "grid-rows", role: "presentation" });
@@ -44,11 +45,16 @@ export class Grid {
         class: "grid", role: "grid", tabindex: "0", "aria-label": options.label, "aria-multiselectable": "true",
         onscroll: () => this.draw(), onkeydown: (/** @type {KeyboardEvent} */ event) => this.onKey(event),
         onclick: (/** @type {MouseEvent} */ event) => this.onClick(event),
-        ondblclick: (/** @type {MouseEvent} */ event) => this.rowOf(event) >= 0 && this.open(),
+        ondblclick: (/** @type {MouseEvent} */ event) => this.rowOf(event) === this.clicked && this.open(),
       },
       this.spacer,
     );
     new ResizeObserver(() => this.draw()).observe(this.element);
+  }
+
+  /** Rows are higher for fingers. */
+  get rowHeightPx() {
+    return parseFloat(getComputedStyle(document.documentElement).getPropertyValue("--row"));
   }
 
   /** @param {T[]} items */
@@ -58,7 +64,7 @@ export class Grid {
     const known = new Set(items.map(this.options.id));
     for (const id of this.chosen) if (!known.has(id)) this.chosen.delete(id);
     this.element.setAttribute("aria-rowcount", String(items.length));
-    this.spacer.style.height = `${items.length * ROW_HEIGHT_PX}px`;
+    this.spacer.style.height = `calc(${items.length} * var(--row))`;
     this.draw();
     this.options.onselect(this.selection());
   }
@@ -78,8 +84,8 @@ export class Grid {
   /** Make the rows that are in sight. Those that stay keep their elements, or a click or drag on them would be lost. */
   draw() {
     const { scrollTop, clientHeight } = this.element;
-    const first = Math.max(0, Math.floor(scrollTop / ROW_HEIGHT_PX) - MARGIN);
-    const stop = Math.min(this.items.length, Math.ceil((scrollTop + clientHeight) / ROW_HEIGHT_PX) + MARGIN);
+    const first = Math.max(0, Math.floor(scrollTop / this.rowHeightPx) - MARGIN);
+    const stop = Math.min(this.items.length, Math.ceil((scrollTop + clientHeight) / this.rowHeightPx) + MARGIN);
     redraw(this.spacer, this.items.slice(first, stop).map((item, i) => this.row(item, first + i)));
     this.element.setAttribute("aria-activedescendant", this.items.length ? `row-${this.at}` : "");
     if (stop >= this.items.length) this.options.onend?.();
@@ -95,9 +101,10 @@ export class Grid {
         "aria-rowindex": index + 1, "aria-selected": String(isChosen), "data-index": index, "data-key": `${index} ${this.options.id(item)}`,
         draggable: "true", "data-folder": this.options.folder?.(item), ondragstart: () => this.beginDrag(index),
       },
+      h("span", { class: "tick", "aria-hidden": "true" }),
       this.options.cells(item),
     );
-    row.style.top = `${index * ROW_HEIGHT_PX}px`;
+    row.style.top = `calc(${index} * var(--row))`;
     return row;
   }
 
@@ -151,10 +158,10 @@ export class Grid {
   }
 
   bringIntoView() {
-    const top = this.at * ROW_HEIGHT_PX;
+    const top = this.at * this.rowHeightPx;
     const { scrollTop, clientHeight } = this.element;
     if (top < scrollTop) this.element.scrollTop = top;
-    else if (top + ROW_HEIGHT_PX > scrollTop + clientHeight) this.element.scrollTop = top + ROW_HEIGHT_PX - clientHeight;
+    else if (top + this.rowHeightPx > scrollTop + clientHeight) this.element.scrollTop = top + this.rowHeightPx - clientHeight;
   }
 
   /** @param {MouseEvent} event @returns {number} */
@@ -167,13 +174,16 @@ export class Grid {
   onClick(event) {
     const index = this.rowOf(event);
     if (index < 0 || event.detail > 1 || /** @type {Element} */ (event.target).closest("a, button")) return;
-    const isBox = /** @type {Element} */ (event.target).closest("input") !== null;
-    this.choose(index, { extend: event.shiftKey, toggle: event.ctrlKey || event.metaKey || isBox });
+    this.clicked = index;
+    const isBox = /** @type {Element} */ (event.target).closest(".tick") !== null;
+    const isTap = /** @type {PointerEvent} */ (event).pointerType === "touch";
+    if (isTap && !isBox && this.options.folder?.(this.items[index]) !== undefined) this.options.onopen(this.items[index]);
+    else this.choose(index, { extend: event.shiftKey, toggle: event.ctrlKey || event.metaKey || isBox });
   }
 
   /** @param {KeyboardEvent} event */
   onKey(event) {
-    const page = Math.max(1, Math.floor(this.element.clientHeight / ROW_HEIGHT_PX) - 1);
+    const page = Math.max(1, Math.floor(this.element.clientHeight / this.rowHeightPx) - 1);
     const last = this.items.length - 1;
     /** @type {Record<string, number>} */
     const moves = {

@@ -17,6 +17,7 @@ import { showFolder } from "./files/folder.js";
 import { listenForHelp } from "./help.js";
 import { icon } from "./icons.js";
 import { showKeys } from "./keys/overview.js";
+import { openJournal } from "./operations/journal.js";
 import { showProviders } from "./providers/overview.js";
 import { currentRoute, startRouting } from "./router.js";
 import { account, mayUse, openSession } from "./session.js";
@@ -78,6 +79,7 @@ if (start.place === "files" && !start.parts[0]) {
 const shell = makeShell((place) => mayUse(session, place), render);
 shell.setAccount(...account(session));
 showTray(shell, transfers);
+openJournal(session.id, () => transfers.active.map(({ bucket, path }) => `${bucket}/${path}`));
 askForTaken(transfers);
 listenForHelp();
 startRouting(render);

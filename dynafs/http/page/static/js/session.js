@@ -7,6 +7,7 @@ import { fill, h } from "./element.js";
 import { learnEndpoints } from "./endpoints.js";
 import { showKeyboardHelp } from "./help.js";
 import { icon } from "./icons.js";
+import { mayLogOut } from "./leaving.js";
 import { finishSignOn, signOnButtons } from "./sign_on.js";
 
 /** Carries the failure of a logout over the reload, to the login. */
@@ -44,6 +45,7 @@ export function mayUse(session, place) {
 }
 
 export async function logOut() {
+  if (!(await mayLogOut())) return;
   await endSession().catch((error) => {
     sessionStorage.setItem(LOGOUT_FAILURE, `The session was not ended, so a copy of its cookie works until it expires. ${error.message}`);
   });

@@ -3,6 +3,7 @@
 import { changedMeanwhile } from "../api.js";
 import { h } from "../element.js";
 import { ask, note } from "../notes.js";
+import { refuseConflicts } from "../operations/journal.js";
 import { pairEditor } from "./pairs.js";
 import { copyToPlace } from "./places.js";
 import { writtenSince } from "./unchanged.js";
@@ -15,6 +16,7 @@ export async function editAttributes(bucket, entry, onchanged) {
   const type = h("input", { value: entry.content_type, required: true, maxlength: 256, autocomplete: "off", spellcheck: "false", autofocus: true });
   const metadata = pairEditor(METADATA, entry.metadata);
   const read = async () => {
+    refuseConflicts([`${bucket}/${entry.path}`]);
     const target = { from_bucket: bucket, from_path: entry.path, to_bucket: bucket, to_path: entry.path };
     const json = { ...target, content_type: type.value, metadata: metadata.read() };
     if (!(await writtenSince(bucket, [entry])).length && (await copyToPlace(json, entry.etag))) return true;

@@ -9,6 +9,7 @@ import { choice } from "../fields.js";
 import { count, counted, size } from "../format.js";
 import { icon } from "../icons.js";
 import { ask, note, noteFailure } from "../notes.js";
+import { refuseConflicts } from "../operations/journal.js";
 import { folderAddress, go } from "../router.js";
 import { mayUse } from "../session.js";
 import { deletedBuckets } from "./deleted_buckets.js";
@@ -145,7 +146,7 @@ export async function makeBucket(wanted = "") {
       const kind = /** @type {HTMLInputElement} */ (kinds.querySelector("input:checked")).value;
       const conflict = kind === "keep-both" ? kind : "last-writer-wins";
       const json = { consistency: kind === "strong" ? "strong" : "available", conflict };
-      await call("PUT", `/v1/buckets/${encodeURIComponent(name.value)}`, { json });
+      await call("PUT", `/v1/buckets/${encodeURIComponent(name.value)}`, { json, headers: { "If-None-Match": "*" } });
       return name.value;
     },
   });
@@ -168,6 +169,7 @@ export async function deleteBucket(name, isVersioned, trash_s) {
   const text = `Only an empty bucket can be deleted${isVersioned ? ": old versions and delete markers count too" : ""}. Access keys keep their permissions for a new bucket of this name; it is not public.`;
   const content = [h("p", {}, text), ...(trash_s ? [h("p", {}, `For up to ${period(trash_s)}, an operator can bring it back with what its trash holds.`)] : [])];
   const remove = async () => {
+    refuseConflicts([`${name}/`]);
     try {
       await call("DELETE", `/v1/buckets/${encodeURIComponent(name)}`);
     } catch (error) {

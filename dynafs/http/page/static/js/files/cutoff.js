@@ -12,9 +12,13 @@ export async function nodeSecond() {
   return Date.parse(headers.get("Date") ?? "") || Date.now();
 }
 
-/** @param {number} secondMs what `nodeSecond` has just returned @returns {(file: {modified_unix_ms: number}) => boolean} whether a file is dated after that second */
-export function newerThan(secondMs) {
-  const askedMs = Date.now();
+/** @typedef {{secondMs: number, askedMs: number}} Start when something began, by the clocks of the node and of the browser */
+
+/** @returns {Promise<Start>} */
+export const startNow = async () => ({ secondMs: await nodeSecond(), askedMs: Date.now() });
+
+/** @param {Start} start @returns {(file: {modified_unix_ms: number}) => boolean} whether a file is dated after that second */
+export function newerThan({ secondMs, askedMs }) {
   const cutoffMs = secondMs + 1000;
   return ({ modified_unix_ms }) => modified_unix_ms >= cutoffMs && modified_unix_ms - cutoffMs < Date.now() - askedMs + AHEAD_MS_MAX;
 }

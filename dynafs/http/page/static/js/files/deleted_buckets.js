@@ -2,11 +2,11 @@
 
 import { call } from "../api.js";
 import { h, redraw } from "../element.js";
-import { choice, field, textInput, timeField } from "../fields.js";
+import { choice, field, textInput } from "../fields.js";
 import { moment, size } from "../format.js";
 import { icon } from "../icons.js";
 import { ask, noteFailure } from "../notes.js";
-import { UNVERSIONED } from "./history/requests.js";
+import { pastField } from "./history/controls.js";
 import { restore } from "./history/restore.js";
 import { emptyTrash } from "./history/trash.js";
 
@@ -40,7 +40,7 @@ export function deletedBuckets(filter, namePattern, signal) {
     /** @param {string} label @param {() => Promise<unknown>} act */
     const button = (label, act) => h("button", { "aria-label": `${label} ${one.bucket}`, onclick: () => act().catch(noteFailure).then(load).catch(noteFailure) }, `${label}…`);
     const facts = [`Deleted ${moment(one.deleted_unix_ms)}`, `${size(one.trash_size_bytes)} in its trash`].map((text) => h("span", { class: "soft" }, text));
-    const actions = h("span", { class: "badges" }, button("Restore", () => restoreBucket(one, namePattern, signal)), button("Empty trash", () => emptyTrash(one.bucket, "", one.id)));
+    const actions = h("span", { class: "badges" }, button("Restore", () => restoreBucket(one, namePattern)), button("Empty trash", () => emptyTrash(one.bucket, "", one.id)));
     return h("li", { class: "bucket" }, icon("remove"), h("strong", {}, one.bucket), facts, actions);
   };
   filter.addEventListener("input", draw);
@@ -48,10 +48,10 @@ export function deletedBuckets(filter, namePattern, signal) {
   return section;
 }
 
-/** @param {DeletedBucket} deleted @param {string} pattern @param {AbortSignal} signal */
-async function restoreBucket({ bucket, id, created_unix_ms, deleted_unix_ms }, pattern, signal) {
+/** @param {DeletedBucket} deleted @param {string} pattern */
+async function restoreBucket({ bucket, id, created_unix_ms, deleted_unix_ms }, pattern) {
   const name = textInput({ pattern, placeholder: bucket });
-  const time = timeField(Math.max(created_unix_ms, deleted_unix_ms - HOUR_MS));
+  const time = pastField(Math.max(created_unix_ms, deleted_unix_ms - HOUR_MS));
   const when = h("fieldset", { hidden: true, disabled: true }, field(`Time (${time.zone})`, time.input));
   const [all, past] = [true, false].map((checked) => h("input", { type: "radio", name: "objects", checked }));
   const kinds = h(
@@ -74,6 +74,5 @@ async function restoreBucket({ bucket, id, created_unix_ms, deleted_unix_ms }, p
   const hint = h("p", { class: "soft" }, "Without a name it gets its own, or a similar one if that is taken.");
   const request = await ask({ title: `Restore the bucket “${bucket}”`, content: [field("Name", name), hint, kinds, when], submit: "Preview", read });
   if (!request) return;
-  const scope = { bucket, prefix: "", versioning: UNVERSIONED, may: () => true, isOperator: true, onchanged: () => {}, signal };
-  await restore(scope, [request], { title: `Restore the bucket “${bucket}”?`, submit: "Restore" });
+  await restore({ bucket, prefix: "" }, [request], { title: `Restore the bucket “${bucket}”?`, submit: "Restore" });
 }

@@ -11,25 +11,16 @@ const SIZE_BYTES_MAX = 1_000_000;
 /** @typedef {{path: string, version_id?: string, if_match?: string}} Deletion */
 
 /**
- * Delete listed files; missing ones count as deleted. Throws the first failure after the others were tried.
+ * Delete listed files; missing ones count as deleted.
  *
- * @param {string} bucket @param {AsyncIterable<Listed[]>} pages @param {boolean} isConditional see `hasConditions`
- * @param {(path: string) => void} ondeleted @param {(path: string) => void} onkept called for a file that has other contents by now
+ * @param {string} bucket @param {Listed[]} files @param {boolean} isConditional see `hasConditions`
+ * @returns {Promise<Map<string, ApiError>>} the failures by path; 412 for a file that has other contents by now
  */
-export async function deleteFiles(bucket, pages, isConditional, ondeleted, onkept) {
-  let failure;
-  for await (const files of pages) {
-    const failures = await deleteAll(bucket, files.map(({ path, etag }) => (isConditional ? { path, if_match: etag } : { path })));
-    const unsupported = files.filter(({ path }) => failures.get(path)?.status === 501).map(({ path }) => ({ path }));
-    const later = await deleteAll(bucket, unsupported);
-    for (const { path } of files) {
-      const error = (failures.get(path)?.status === 501 ? later : failures).get(path);
-      if (!error) ondeleted(path);
-      else if (error.status !== 412) failure ??= error;
-      else if (error.evidence.etag) onkept(path);
-    }
-  }
-  if (failure) throw failure;
+export async function deleteFiles(bucket, files, isConditional) {
+  const failures = await deleteAll(bucket, files.map(({ path, etag }) => (isConditional ? { path, if_match: etag } : { path })));
+  const unsupported = files.filter(({ path }) => failures.get(path)?.status === 501).map(({ path }) => ({ path }));
+  const lasting = [...failures].filter(([, { status, evidence }]) => status !== 501 && (status !== 412 || evidence.etag));
+  return new Map([...lasting, ...(await deleteAll(bucket, unsupported))]);
 }
 
 /** Delete files or versions. @param {string} bucket @param {Deletion[]} files @returns {Promise<Map<string, ApiError>>} the lasting failures by path */

@@ -33,7 +33,7 @@ export function details(scope, entry, mayInspect) {
   const isReadable = mayRead && !needsKey(entry);
   return [
     entry.siblings ? versions : isReadable && preview(address, entry, signal),
-    isReadable && readActions(address, entry, () => shareFile(bucket, entry)),
+    isReadable && !entry.siblings && readActions(address, entry, () => shareFile(bucket, entry)),
     facts(entry),
     encryptionNote(entry),
     mayWrite && !entry.siblings && h("div", { class: "actions" }, h("button", { onclick: () => editAttributes(bucket, entry, onchanged) }, icon("edit"), "Edit type and metadata")),

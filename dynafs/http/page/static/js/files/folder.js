@@ -10,6 +10,7 @@ import { counted, size } from "../format.js";
 import { Grid } from "../grid.js";
 import { icon } from "../icons.js";
 import { noteFailure } from "../notes.js";
+import { journal, refuseConflicts } from "../operations/journal.js";
 import { follow, pollQuietly } from "../repeat.js";
 import { folderAddress, folderMode, go, settingsAddress } from "../router.js";
 import { mayUse } from "../session.js";
@@ -24,9 +25,9 @@ import { HistoryControls } from "./history/controls.js";
 import { UNVERSIONED, readKeeping } from "./history/requests.js";
 import { isImporting, showImport } from "./importing.js";
 import { FolderListing, WHOLE_MAX, sorted } from "./listing.js";
-import { dragToFolders, renameEntry } from "./moving.js";
+import { dragToFolders, moveEntries } from "./moving.js";
 import { FilePanel } from "./panel.js";
-import { placesFor } from "./places.js";
+import { placesFor, takenPaths } from "./places.js";
 import { removeEntries } from "./removing.js";
 import { hasConditions, policyOf } from "./unchanged.js";
 import { FolderSearch } from "./search.js";
@@ -81,7 +82,6 @@ class Folder {
     this.sizes = new Map();
     /** @type {Promise<void> | undefined} */
     this.versioningLoad = undefined;
-    this.isRemoving = false;
     this.order = { by: "name", isDescending: false };
     this.status = h("span", { class: "soft", role: "status" });
     this.actions = h("div", { class: "actions" });
@@ -116,11 +116,12 @@ class Folder {
     const body = h("div", { class: "folder" }, list, this.panel.element);
     fill(view, head, this.badge.element, this.history.bar, this.search.bar, body);
     if (this.mayWrite) dropZone(body, this.bucket, this.prefix, (files, folder) => this.upload(files, folder), this.context.signal);
-    if (this.mayMove) dragToFolders(view, this.bucket, () => present(this.grid.dragged()), this.scope.onchanged, this.context.signal);
+    if (this.mayMove) dragToFolders(view, this.bucket, () => present(this.grid.dragged()), this.context.signal);
     document.addEventListener("keydown", (event) => this.onKey(event), { signal: this.context.signal });
     this.context.transfers.onstored(({ bucket, path }) => {
       if (bucket === this.bucket && path.startsWith(this.prefix)) this.reloadSoon();
     }, this.context.signal);
+    journal.addEventListener("end", this.scope.onchanged, { signal: this.context.signal });
     this.drawColumns();
     if (!this.mayList || this.mode.at) void this.load();
     else if (!this.access.mayWatch) pollQuietly(() => this.keepUp(), this.context.signal);
@@ -268,7 +269,7 @@ class Folder {
     if (this.listing.isMissing || !this.mayList) fill(this.status, shown > 0 && "Only the folders of your key are shown");
     else fill(this.status, chosen.length ? `${counted(chosen.length, "selected", "selected")}${bytes ? ` · ${isPartial ? "≥ " : ""}${size(bytes)}` : ""}` : all);
     const remove = this.mayDelete && h("button", { class: "plain", onclick: () => this.remove(chosen) }, icon("remove"), "Delete");
-    const rename = this.mayMove && chosen.length === 1 && h("button", { class: "plain", onclick: () => this.rename(chosen) }, icon("edit"), "Rename");
+    const rename = this.mayMove && h("button", { class: "plain", onclick: () => this.rename(chosen) }, icon("edit"), chosen.length === 1 ? "Rename" : "Move");
     const isAll = isComplete && !this.filter.value && chosen.length === entries.length;
     const download = this.mayList && this.scope.may(this.mode.at ? "s3:GetObjectVersion" : "s3:GetObject") && downloadLink(this.bucket, this.prefix, present(chosen), isAll, this.mode);
     const access = this.mayGrant && chosen.length === 1 && chosen[0].isFolder && h("button", { class: "plain wide", onclick: () => this.editAccess() }, icon("keys"), "Access");
@@ -315,12 +316,11 @@ class Folder {
 
   /** @param {import("../transfers/picking.js").PickedFile[]} files @param {string} [folder] */
   async upload(files, folder = this.prefix) {
-    if (!this.mayList) {
-      this.context.transfers.add(this.bucket, folder, files, true);
-      return;
-    }
+    const paths = files.map(({ path }) => folder + path);
     try {
-      const { places, replaced } = (await placesFor(this.bucket, folder, files.map(({ path }) => folder + path), "Upload")) ?? {};
+      refuseConflicts(paths.map((path) => `${this.bucket}/${path}`));
+      if (!this.mayList) return this.context.transfers.add(this.bucket, folder, files, true);
+      const { places, replaced } = (await placesFor(this.bucket, paths, await takenPaths(this.bucket, folder, paths), "Upload")) ?? {};
       if (!places) return;
       const placed = files.map(({ file, path }) => ({ file, path: places.get(folder + path) ?? "", etag: replaced?.get(folder + path) }));
       this.context.transfers.add(this.bucket, "", placed.filter(({ path }) => path), hasConditions(await policyOf(this.bucket)));
@@ -331,20 +331,17 @@ class Folder {
 
   /** @param {Entry[]} chosen */
   copy(chosen) {
-    if (present(chosen).length) void copyEntries(this.bucket, this.prefix, present(chosen)).catch(noteFailure).then(this.scope.onchanged);
+    if (present(chosen).length) void copyEntries(this.bucket, this.prefix, present(chosen)).catch(noteFailure);
   }
 
   /** @param {Entry[]} chosen */
-  rename([one]) {
-    if (one && !one.is_delete_marker) void renameEntry(this.bucket, one, this.scope.onchanged, this.history.isOffered);
+  rename(chosen) {
+    if (present(chosen).length) void moveEntries(this.bucket, this.prefix, present(chosen), this.history.isOffered).catch(noteFailure);
   }
 
   /** @param {Entry[]} chosen */
-  async remove(chosen) {
-    if (!present(chosen).length || this.isRemoving) return;
-    this.isRemoving = true;
-    await removeEntries(this.scope, present(chosen)).catch(noteFailure);
-    this.isRemoving = false;
+  remove(chosen) {
+    if (present(chosen).length) void removeEntries(this.scope, present(chosen)).catch(noteFailure);
   }
 
   /** @param {KeyboardEvent} event */
@@ -363,7 +360,7 @@ class Folder {
     else if (event.key === "s" && this.mayList) void this.measure(this.chosenFolder);
     else if (event.key === "c" && this.mayCopy) this.copy(this.grid.selection());
     else if (event.key === "F2" && this.mayMove) this.rename(this.grid.selection());
-    else if (event.key === "Delete" && this.mayDelete) void this.remove(this.grid.selection());
+    else if (event.key === "Delete" && this.mayDelete && !event.repeat) this.remove(this.grid.selection());
     else return;
     event.preventDefault();
   }

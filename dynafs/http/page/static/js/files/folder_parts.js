@@ -13,13 +13,15 @@ import { encryptionMark, NEEDS_KEY, needsKey } from "./encryption.js";
 /** Longer addresses are refused by nodes and by proxies before them. */
 const ADDRESS_LENGTH_MAX = 8000;
 
+const HAS_SIBLINGS = "It has concurrent versions. Choose one of them in its details.";
+
 /** What stands for the name of a folder in "a//b.txt". */
 const NO_NAME = "(no name)";
 
 /** @param {Entry} entry @param {import("../element.js").Child} folderSize @returns {HTMLElement[]} */
 export function cells(entry, folderSize) {
   const name = h("span", { class: entry.is_delete_marker ? "name deleted" : "name", role: "gridcell" }, entry.isFolder ? icon("files") : typeIcon(entry.content_type), h("span", {}, entry.name || NO_NAME), encryptionMark(entry));
-  if (entry.isFolder) return [name, h("span", { class: "size number", role: "gridcell" }, folderSize)];
+  if (entry.isFolder) return [name, h("span", { class: "size number", role: "gridcell" }, entry.is_delete_marker ? h("span", { class: "tag deleted" }, "Deleted") : folderSize)];
   return [
     name,
     h("span", { class: "size number", role: "gridcell" }, entry.is_delete_marker ? h("span", { class: "tag deleted" }, entry.ended ? "In trash" : "Deleted") : size(entry.size_bytes)),
@@ -55,9 +57,9 @@ export function downloadLink(bucket, prefix, chosen, isAll, mode) {
   const names = isAll ? null : JSON.stringify(chosen.map((entry) => entry.path.slice(prefix.length)));
   const address = isFile ? entryUrl(bucket, one, mode) : url(`/v1/archives/${encodeURIComponent(bucket)}`, { prefix, names, at: mode.at });
   const content = [icon("download"), "Download"];
-  const unreadable = chosen.find(needsKey);
+  const unreadable = chosen.find((entry) => needsKey(entry) || (isFile && entry.siblings));
   if (!unreadable && address.length <= ADDRESS_LENGTH_MAX) return h("a", { class: "button plain", href: address, download: isFile ? one.name : "" }, content);
-  const reason = unreadable ? `“${unreadable.name}”: ${NEEDS_KEY}` : "These are too many names for one archive. Select fewer, or the whole folder.";
+  const reason = unreadable ? `“${unreadable.name}”: ${needsKey(unreadable) ? NEEDS_KEY : HAS_SIBLINGS}` : "These are too many names for one archive. Select fewer, or the whole folder.";
   const explain = () => note(reason, { isFailure: true });
   return h("button", { class: "plain", onclick: explain }, content);
 }

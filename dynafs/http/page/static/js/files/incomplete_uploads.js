@@ -5,6 +5,7 @@ import { fill, h } from "../element.js";
 import { field, textInput } from "../fields.js";
 import { counted, duration, size } from "../format.js";
 import { ask, note, noteFailure } from "../notes.js";
+import { operation } from "../operations/operate.js";
 
 /** @typedef {{id: string, path: string, parts: number, size_bytes: number, age_s: number, idle_s: number}} Upload */
 /** @typedef {{uploads: Upload[], cursor: string | null}} UploadPage */
@@ -12,6 +13,10 @@ import { ask, note, noteFailure } from "../notes.js";
 /** An upload that got a part more recently may be in progress; as in `dynafs uploads`. */
 const ACTIVE_S = 3600;
 const IDLE_CHOICES = { "Any time": 0, "An hour or more": ACTIVE_S, "A day or more": 24 * 3600 };
+
+/** @typedef {{bucket: string, due: Upload[], idleS: number}} Job */
+
+const startAborting = operation("abort", { done: "aborted", prepare, left });
 
 /** @param {UploadPage} first @returns {string[]} */
 export function uploadsInLines({ uploads, cursor }) {
@@ -26,7 +31,7 @@ export async function showUploads(bucket) {
   const prefix = textInput({ oninput: refresh });
   const idle = h("select", { onchange: refresh }, Object.entries(IDLE_CHOICES).map(([text, value]) => h("option", { value: String(value) }, text)));
   const chosen = () => pagesOf(bucket, prefix.value, Number(idle.value));
-  const abort = (/** @type {Upload[]} */ uploads) => confirmAbort(uploads).then(refresh);
+  const abort = (/** @type {Upload[]} */ uploads) => confirmAbort(bucket, uploads).catch(noteFailure).then(refresh);
   let latest = chosen();
   const draw = async (pages = chosen(), shown = /** @type {Upload[]} */ ([])) => {
     latest = pages;
@@ -72,27 +77,34 @@ function table(uploads, abort) {
   return h("div", { class: "scroll" }, h("table", { class: "table" }, h("thead", {}, head), h("tbody", {}, rows)));
 }
 
-/** Uploads that may be in progress are aborted only if a box is ticked. @param {Upload[]} uploads */
-async function confirmAbort(uploads) {
+/** Uploads that may be in progress are aborted only if a box is ticked. @param {string} bucket @param {Upload[]} uploads */
+async function confirmAbort(bucket, uploads) {
   const active = uploads.filter((one) => one.idle_s < ACTIVE_S);
   const force = h("input", { type: "checkbox" });
-  const progress = h("progress", { hidden: true, "aria-label": "Uploads aborted" });
   const warning = h("label", {}, force, ` Also abort ${amount(active)} that may be in progress: active in the last hour`);
-  const read = async () => {
+  const read = () => {
     const idleS = force.checked ? 0 : ACTIVE_S;
     const due = uploads.filter((one) => one.idle_s >= idleS);
     if (!due.length) throw new ApiError("Tick the box to abort what may be in progress.", 0, "not_confirmed");
-    Object.assign(progress, { hidden: false, max: due.length, value: 0 });
-    const aborted = [];
-    for (const one of due) {
-      if (!progress.isConnected) break; // cancelled
-      if (await abortIdle(one, idleS)) aborted.push(one);
-      progress.value += 1;
-    }
-    note(`Aborted ${amount(aborted)}`);
+    return { bucket, due, idleS };
   };
-  const content = [h("p", {}, "The parts are deleted, and clients cannot resume."), ...(active.length ? [warning] : []), progress];
-  await ask({ title: `Abort ${amount(uploads)}?`, content, submit: "Abort", isDanger: true, read });
+  const content = [h("p", {}, "The parts are deleted, and clients cannot resume."), ...(active.length ? [warning] : [])];
+  const job = await ask({ title: `Abort ${amount(uploads)}?`, content, submit: "Abort", isDanger: true, read });
+  if (job) await startAborting({ title: `Aborting ${counted(job.due.length, "upload")} in ${bucket}`, names: [], job });
+}
+
+/** @param {Job} job @returns {import("../operations/operate.js").Work} */
+function prepare({ due, idleS }) {
+  /** @type {Upload[]} */
+  const aborted = [];
+  const abort = async (/** @type {Upload} */ one) => ((await abortIdle(one, idleS)) && aborted.push(one) ? "" : "It has ended or resumed.");
+  return { perform: (run) => run.each(due, abort), conclude: () => note(`Aborted ${amount(aborted)}`) };
+}
+
+/** @param {Job} job */
+async function* left({ bucket, due, idleS }) {
+  const ids = new Set(due.map((one) => one.id));
+  for await (const { uploads } of pagesOf(bucket, "", idleS)) yield uploads.filter((one) => ids.has(one.id));
 }
 
 /** @param {Upload} upload @param {number} idleS @returns {Promise<boolean>} false if it has ended or resumed since it was listed */

@@ -16,7 +16,7 @@ import { byName } from "../format.js";
  * @property {Record<string, string>} [headers] others that it is served with
  * @property {number} siblings versions that stand beside this one
  * @property {string} [version_id]
- * @property {boolean} [is_delete_marker] also of an object that is only in the trash
+ * @property {boolean} [is_delete_marker] also of an object that is only in the trash, and of a folder that has only deleted objects
  * @property {{unix_ms: number, is_delete: boolean, key?: string}} [ended] what has put it into the trash
  */
 /** @typedef {(string | null)[]} Cursors one for each listing that a folder is made of; null for one that has ended */
@@ -41,6 +41,12 @@ export class FolderListing {
     this.mode = mode;
     /** @type {{route: string, latest?: true, deleted?: true}[]} */
     this.sources = [mode.deleted && versioning?.status !== "off" ? { route: "versions", latest: true } : { route: "files" }];
+    // Only the usual listing tells which folders still have objects. It comes first, so that the entries of the others count.
+    if (this.sources[0].latest) this.sources.unshift({ route: "files" });
+    /** the folders that it has named so far @type {Set<string>} */
+    this.liveFolders = new Set();
+    /** the last path that it has named */
+    this.liveUntil = "";
     if (mode.deleted && versioning?.trash_s) this.sources.push({ route: "files", deleted: true });
     /** the point in time as the node has understood it, in ISO 8601 */
     this.at = "";
@@ -78,8 +84,16 @@ export class FolderListing {
     }));
     for (const page of pages) this.add(page);
     if (pages.length > 1) this.entries = merged(this.entries);
+    if (pages.length > 1) this.markDeletedFolders(pages[0]);
     this.isComplete = pages.every((page) => page.cursor === null);
     this.cursor = this.isComplete ? null : pages.map((page) => page.cursor);
+  }
+
+  /** @param {{files: Listed[], prefixes: string[], cursor: string | null}} live a page of the usual listing */
+  markDeletedFolders({ files, prefixes, cursor }) {
+    for (const path of prefixes) this.liveFolders.add(path);
+    this.liveUntil = [this.liveUntil, files.at(-1)?.path ?? "", prefixes.at(-1) ?? ""].sort()[2];
+    for (const one of this.entries) if (one.isFolder) one.is_delete_marker = !this.liveFolders.has(one.path) && (cursor === null || one.path < this.liveUntil);
   }
 
   /** @param {any} page */

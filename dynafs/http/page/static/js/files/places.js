@@ -6,10 +6,10 @@ import { h } from "../element.js";
 import { choice } from "../fields.js";
 import { ask } from "../notes.js";
 import { newRequestKey, withRetries } from "../retries.js";
-import { filesBelow } from "./changes.js";
+import { pagesBelow } from "./changes.js";
 import { UNVERSIONED, readKeeping } from "./history/requests.js";
 import { fate } from "./history/wording.js";
-import { onlyOver } from "./unchanged.js";
+import { OVER_SIBLINGS, onlyOver } from "./unchanged.js";
 
 /** Up to this many files of a folder are looked for one by one; for more, the folder is listed. */
 const SINGLE_MAX = 8;
@@ -23,14 +23,17 @@ const SAFE_CHOICES = [
  * Return `places`, {path: where the file goes} without those that are skipped, and `replaced`, {path: ETag} of the files that
  * may be replaced; null when the question is not answered.
  *
- * @param {string} bucket @param {string} prefix of all paths @param {string[]} paths @param {string} submit text of the button
+ * @param {string} bucket @param {string[]} paths @param {Map<string, Listed>} taken from `takenPaths` @param {string} submit text of the button
  * @returns {Promise<{places: Map<string, string>, replaced: Map<string, string | undefined>} | null>}
  */
-export async function placesFor(bucket, prefix, paths, submit) {
+export async function placesFor(bucket, paths, taken, submit) {
   const places = new Map(paths.map((path) => [path, path]));
-  const taken = await takenPaths(bucket, prefix, paths);
-  const inTheWay = paths.filter((path) => taken.has(path));
-  if (!inTheWay.length) return { places, replaced: new Map() };
+  // The empty marker of a folder is not worth a question.
+  const isMarker = (/** @type {string} */ path) => path.endsWith("/") && taken.get(path)?.size_bytes === 0;
+  const etagsOf = (/** @type {string[]} */ some) => new Map(some.map((path) => [path, taken.get(path)?.etag]));
+  const markers = paths.filter(isMarker);
+  const inTheWay = paths.filter((path) => taken.has(path) && !isMarker(path));
+  if (!inTheWay.length) return { places, replaced: etagsOf(markers) };
   const answer = await askWhat(inTheWay, paths.length, submit, fate(await readKeeping(bucket).catch(() => UNVERSIONED)));
   if (!answer) return null;
   // A new name must not be that of another one of these files, either.
@@ -44,7 +47,7 @@ export async function placesFor(bucket, prefix, paths, submit) {
       places.set(path, free);
     }
   }
-  return { places, replaced: new Map(answer === "replace" ? inTheWay.map((path) => [path, taken.get(path)]) : []) };
+  return { places, replaced: etagsOf(answer === "replace" ? [...markers, ...inTheWay] : markers) };
 }
 
 /**
@@ -69,7 +72,7 @@ export async function copyToPlace(json, etag, signal) {
   // An available bucket has no conditional writes; a last look is the closest to one.
   const present = await withRetries(() => fileAt(json.to_bucket, json.to_path), signal);
   if (present && present.etag !== etag) return false;
-  await copy({});
+  await copy(present ? OVER_SIBLINGS : {});
   return true;
 }
 
@@ -79,17 +82,23 @@ export async function fileAt(bucket, path) {
   return files[0]?.path === path ? files[0] : null;
 }
 
-/** @param {string} bucket @param {string} prefix @param {string[]} paths @returns {Promise<Map<string, string>>} the ETags of those that exist, and of the names that `freePath` may not give them */
-async function takenPaths(bucket, prefix, paths) {
+/** @param {string} bucket @param {string} prefix @param {string[]} paths @param {AbortSignal} [signal] @returns {Promise<Map<string, Listed>>} those that exist, and the names that `freePath` may not give them */
+export async function takenPaths(bucket, prefix, paths, signal) {
+  /** @param {string} start @param {string} [delimiter] */
+  const filesBelow = async (start, delimiter) => {
+    const files = [];
+    for await (const page of pagesBelow(bucket, start, signal, delimiter)) files.push(...page);
+    return files;
+  };
   const isNested = (/** @type {string} */ path) => path.indexOf("/", prefix.length) >= 0;
   const direct = paths.filter((path) => !isNested(path));
   const folders = new Set(paths.filter(isNested).map((path) => path.slice(0, path.indexOf("/", prefix.length) + 1)));
-  const looks = [...folders].map((folder) => filesBelow(bucket, folder));
-  if (direct.length > SINGLE_MAX) looks.push(filesBelow(bucket, prefix, "/"));
+  const looks = [...folders].map((folder) => filesBelow(folder));
+  if (direct.length > SINGLE_MAX) looks.push(filesBelow(prefix, "/"));
   // Earlier ones may have numbers.
-  else looks.push(...direct.map((path) => fileAt(bucket, path).then((file) => (file ? [file] : []))), ...direct.map((path) => filesBelow(bucket, `${path.slice(0, stemEnd(path))} (`, "/")));
+  else looks.push(...direct.map((path) => fileAt(bucket, path).then((file) => (file ? [file] : []))), ...direct.map((path) => filesBelow(`${path.slice(0, stemEnd(path))} (`, "/")));
   try {
-    return new Map((await Promise.all(looks)).flat().map(({ path, etag }) => [path, etag]));
+    return new Map((await Promise.all(looks)).flat().map((file) => [file.path, file]));
   } catch (error) {
     // A bucket that is made with its first file has none.
     if (error instanceof ApiError && error.status === 404) return new Map();

@@ -2,10 +2,11 @@
 
 import { ApiError, call, hasStatus, readForEditing, sentence } from "../api.js";
 import { h } from "../element.js";
-import { moment } from "../format.js";
+import { counted, moment } from "../format.js";
 import { ask, confirmByTyping, note, noteFailure } from "../notes.js";
 
-/** @typedef {{rule_ids: string[], until_unix_ms: number | null, earlier: object, is_for_suspension: boolean, is_paused: boolean}} Wait */
+/** @typedef {{rule_ids: string[], earlier: object, is_for_suspension: boolean}} Change */
+/** @typedef {Change & {until_unix_ms: number | null, is_paused: boolean, latest: Change | null}} Wait */
 
 const pathOf = (/** @type {string} */ bucket) => `/v1/buckets/${encodeURIComponent(bucket)}`;
 
@@ -50,20 +51,22 @@ export function waitNotice(bucket, wait, onChange) {
   if (!onChange) return [...paused, text];
   /** @param {string} label @param {(bucket: string) => Promise<void>} act */
   const button = (label, act) => h("button", { onclick: () => act(bucket).catch(noteFailure).then(onChange) }, label);
-  return [...paused, text, h("div", { class: "inline" }, button("Cancel change", () => cancel(bucket, wait)), button("Start now…", start))];
+  const { rule_ids } = wait.latest ?? wait;
+  const label = rule_ids.length < wait.rule_ids.length ? `Cancel change to ${rule_ids.length === 1 ? rule_ids[0] : counted(rule_ids.length, "rule")}` : "Cancel change";
+  return [...paused, text, h("div", { class: "inline" }, button(label, () => cancel(bucket, wait)), button("Start now…", start))];
 }
 
-/** @param {string} bucket @param {Wait} shown */
+/** Cancel the latest change. Earlier ones keep waiting. @param {string} bucket @param {Wait} shown */
 async function cancel(bucket, shown) {
   const path = pathOf(bucket);
   const { headers } = await readForEditing(`${path}/lifecycle`);
   /** @type {Wait} */
   const wait = await call("GET", `${path}/lifecycle/wait`);
   if (!wait.until_unix_ms) throw new ApiError("Nothing is cancelled: no rule waits any more.", 0, "not_waiting");
-  const changeOf = (/** @type {Wait} */ one) => JSON.stringify([one.rule_ids, one.earlier, one.is_for_suspension]);
-  if (changeOf(wait) !== changeOf(shown)) throw new ApiError("Nothing is cancelled: the rules have changed meanwhile.", 0, "rules_changed");
-  if (wait.is_for_suspension) await call("PUT", `${path}/versioning`, { json: { status: "enabled" } });
-  else await saveReviewed(bucket, wait.earlier, () => call("PUT", `${path}/lifecycle`, { json: wait.earlier, headers }));
+  const { latest } = wait;
+  if (!latest || JSON.stringify(latest) !== JSON.stringify(shown.latest)) throw new ApiError("Nothing is cancelled: the rules have changed meanwhile.", 0, "rules_changed");
+  if (latest.is_for_suspension) await call("PUT", `${path}/versioning`, { json: { status: "enabled" } });
+  else await saveReviewed(bucket, latest.earlier, () => call("PUT", `${path}/lifecycle`, { json: latest.earlier, headers }));
   note("Change cancelled");
 }
 

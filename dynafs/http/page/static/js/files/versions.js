@@ -4,6 +4,7 @@ import { call, fileUrl, send } from "../api.js";
 import { h } from "../element.js";
 import { moment, size } from "../format.js";
 import { note, noteFailure } from "../notes.js";
+import { refuseConflicts } from "../operations/journal.js";
 
 /**
  * @typedef {object} Sibling
@@ -22,6 +23,7 @@ export async function versionsSection(bucket, entry, mayWrite, onchanged, signal
   /** @param {Sibling} one */
   const keep = async (one) => {
     try {
+      refuseConflicts([`${bucket}/${entry.path}`]);
       const body = await (await send("GET", one.url)).blob();
       await send("PUT", address, { body, headers: { ...fieldsOf(one), "X-Dynafs-Context": context } });
       note("The other versions are replaced");

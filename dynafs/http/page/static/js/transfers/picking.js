@@ -64,7 +64,9 @@ export function dropZone(element, bucket, prefix, ondropped, signal) {
       const folder = folderOf(event);
       // The list is empty after the first await, so every entry is taken from it before.
       const entries = [...event.dataTransfer.items].map((item) => item.webkitGetAsEntry()).filter((one) => one !== null);
-      ondropped((await Promise.all(entries.map(filesOf))).flat(), folder);
+      const unreadable = (/** @type {Error} */ error) => void note(`Nothing was uploaded: a dropped file cannot be read. ${error.message}`, { isFailure: true, lasts_ms: 12000 });
+      const found = await Promise.all(entries.map(filesOf)).catch(unreadable);
+      if (found) ondropped(found.flat(), folder);
     },
     { signal },
   );
@@ -81,6 +83,8 @@ async function filesOf(entry) {
   for (;;) {
     /** @type {FileSystemEntry[]} */
     const some = await new Promise((resolve, reject) => reader.readEntries(resolve, reject));
+    // An empty file whose name ends with "/" keeps an empty folder.
+    if (!some.length && !found.length) return [{ file: new File([], `${entry.name}/`, { type: "application/x-directory" }), path: `${entry.fullPath.replace(/^\//, "")}/` }];
     if (!some.length) return (await Promise.all(found.map(filesOf))).flat();
     found.push(...some);
   }

@@ -1,8 +1,11 @@
 /** Uploads: four at a time, each with its progress, until they are stored or taken back. */
 
 import { ApiError } from "../api.js";
+import { counted } from "../format.js";
+import { askBeforeLeaving } from "../leaving.js";
 import { noteFailure } from "../notes.js";
-import { discard, isResumable, sendFile } from "./sending.js";
+import { refuseConflicts } from "../operations/journal.js";
+import { discard, sendFile } from "./sending.js";
 
 const AT_ONCE_MAX = 4;
 /** Seconds over which the speed is measured. */
@@ -23,6 +26,8 @@ export class Transfer {
     this.etag = etag;
     /** whether it was refused because it may replace another one */
     this.isTaken = false;
+    /** whether it may replace any other one */
+    this.isForced = false;
     /** @type {State} */
     this.state = "waiting";
     this.sent_bytes = 0;
@@ -45,9 +50,12 @@ export class Transfers {
     this.storedWatchers = new Set();
     /** @type {[number, number, number][]} time in ms, bytes sent by then, and the same with `FILE_COST_BYTES` for each file */
     this.samples = [];
-    addEventListener("beforeunload", (event) => {
-      if (this.active.some((one) => !isResumable(one.file))) event.preventDefault();
-    });
+    askBeforeLeaving(() => (this.active.length ? [`Uploading ${counted(this.active.length, "file")}`] : []));
+  }
+
+  /** Without those that wait for a question. */
+  get failed() {
+    return this.all.filter((one) => one.state === "failed" && !one.isTaken);
   }
 
   get active() {
@@ -110,7 +118,8 @@ export class Transfers {
       this.changed();
     };
     try {
-      await sendFile({ bucket: one.bucket, path: one.path, file: one.file, isNew: one.isNew, etag: one.etag, signal: controller.signal, onprogress });
+      refuseConflicts([`${one.bucket}/${one.path}`]);
+      await sendFile({ bucket: one.bucket, path: one.path, file: one.file, isNew: one.isNew, etag: one.etag, isForced: one.isForced, signal: controller.signal, onprogress });
       one.state = "stored";
       one.sent_bytes = one.file.size;
       for (const watcher of this.storedWatchers) watcher(one);

@@ -4,7 +4,8 @@
  */
 
 import { call, consoleHeader, errorOf, fileUrl, hasStatus, noReply, rooted } from "../api.js";
-import { onlyOver } from "../files/unchanged.js";
+import { fileAt } from "../files/places.js";
+import { OVER_SIBLINGS, onlyOver } from "../files/unchanged.js";
 import { LIMITS, watchRequest } from "../liveness.js";
 import { newRequestKey, withRetries } from "../retries.js";
 import { forget, recall, remember } from "./unfinished.js";
@@ -13,10 +14,10 @@ import { forget, recall, remember } from "./unfinished.js";
 const PART_SIZE_BYTES = 16 * 1024 * 1024;
 const PARTS_MAX = 10_000;
 
-/** @typedef {{bucket: string, path: string, file: File, isNew: boolean, etag?: string, signal: AbortSignal, onprogress: (bytes: number) => void}} Sending isNew: whether it must not replace another one, except that with the `etag` */
+/** @typedef {{bucket: string, path: string, file: File, isNew: boolean, etag?: string, isForced: boolean, signal: AbortSignal, onprogress: (bytes: number) => void}} Sending isNew: whether it must not replace another one, except that with the `etag`. isForced: whether it replaces any other one */
 
 /** @param {File} file @returns {boolean} whether its upload goes on after the page was closed */
-export const isResumable = (file) => file.size > PART_SIZE_BYTES;
+const isResumable = (file) => file.size > PART_SIZE_BYTES;
 
 /** @param {File} file @returns {string} the browser's guess, with UTF-8 for text that declares no encoding itself */
 const typeOf = ({ type }) => (/^text\/(?!html|xml)/.test(type) ? `${type}; charset=utf-8` : type);
@@ -25,12 +26,17 @@ const typeOf = ({ type }) => (/^text\/(?!html|xml)/.test(type) ? `${type}; chars
 export async function sendFile(sending) {
   const { bucket, path, file } = sending;
   if (isResumable(file)) return sendInParts(sending);
-  const headers = conditions(sending);
+  const headers = await conditions(sending);
   await withRetries(() => put(fileUrl(bucket, path), file.slice(0, file.size, typeOf(file)), sending.signal, sending.onprogress, headers), sending.signal);
 }
 
-/** @param {Sending} sending @returns {Record<string, string>} with the key, a second attempt does not find the file of the first */
-const conditions = ({ isNew, etag }) => (isNew ? { ...onlyOver(etag), "Idempotency-Key": newRequestKey() } : {});
+/** @param {Sending} sending @returns {Promise<Record<string, string>>} with the key, a second attempt does not find the file of the first */
+async function conditions({ bucket, path, isNew, etag, isForced, signal }) {
+  if (isNew) return { ...onlyOver(etag), "Idempotency-Key": newRequestKey() };
+  if (isForced) return OVER_SIBLINGS;
+  // An available bucket has no conditions. If it keeps siblings, it also keeps a version that nobody was asked about.
+  return etag !== undefined && (await withRetries(() => fileAt(bucket, path), signal))?.etag === etag ? OVER_SIBLINGS : {};
+}
 
 /** @param {Sending} sending */
 async function sendInParts(sending) {
@@ -59,7 +65,7 @@ async function sendInParts(sending) {
     signal.throwIfAborted();
     if ((await checksumOf(part)) !== checksum) throw fileChanged();
   }
-  const headers = conditions(sending);
+  const headers = await conditions(sending);
   await withRetries(() => call("POST", `/v1/uploads/${upload.id}/complete`, { headers, signal }), signal);
   forget(bucket, path, file);
 }

@@ -20,6 +20,7 @@ export function askForTaken(transfers) {
     const isWanted = await ask({ title, content: [h("p", {}, text)], submit: "Replace", isDanger: true, read: () => true });
     for (const one of taken) {
       one.isNew = !isWanted;
+      one.isForced = Boolean(isWanted);
       if (isWanted) transfers.retry(one);
       else transfers.cancel(one);
     }

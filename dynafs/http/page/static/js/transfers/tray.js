@@ -5,6 +5,8 @@ import { fill, h, redraw, setTitle } from "../element.js";
 import { count, counted, duration, size } from "../format.js";
 import { icon } from "../icons.js";
 import { note, noteFailure } from "../notes.js";
+import { journal } from "../operations/journal.js";
+import { operationLines } from "../operations/operate.js";
 import { folderAddress } from "../router.js";
 import { pickFiles } from "./picking.js";
 import { allUnfinished, drop } from "./unfinished.js";
@@ -17,11 +19,22 @@ const ROWS_MAX = 100;
 /** Keep the line at the bottom up to date. @param {import("../shell.js").Shell} shell @param {Transfers} transfers */
 export function showTray(shell, transfers) {
   const draw = paced(() => {
-    const { active } = transfers;
-    shell.badge("transfers", active.length);
-    redraw(shell.tray, active.length > 0 && summary(transfers));
+    const { active, failed } = transfers;
+    shell.badge("transfers", active.length + failed.length);
+    redraw(shell.tray, operationLines(), failed.length > 0 && failures(transfers), active.length > 0 && summary(transfers));
   });
   transfers.onchange(draw);
+  journal.addEventListener("change", draw);
+}
+
+/** It stays until the uploads are tried again or given up. @param {Transfers} transfers */
+function failures(transfers) {
+  const { failed } = transfers;
+  const [{ file, problem }] = failed;
+  const text = failed.length === 1 ? `“${file.name}” was not uploaded. ${problem}` : `${counted(failed.length, "file")} were not uploaded. “${file.name}”: ${problem}`;
+  const retry = h("button", { onclick: () => failed.forEach((one) => transfers.retry(one)) }, "Try again");
+  const discard = h("button", { onclick: () => failed.forEach((one) => transfers.cancel(one)) }, "Discard");
+  return h("div", { class: "summary operation", "data-key": "failed" }, h("a", { class: "bad", href: "/ui/transfers" }, text), retry, discard);
 }
 
 /** @param {Context} context */

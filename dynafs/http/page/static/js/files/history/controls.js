@@ -6,11 +6,11 @@ import { field, timeField } from "../../fields.js";
 import { moment } from "../../format.js";
 import { icon } from "../../icons.js";
 import { ask, noteFailure } from "../../notes.js";
+import { Tally } from "../../operations/tally.js";
 import { folderAddress, go } from "../../router.js";
 import { purgeDeleted, undelete } from "./deleted.js";
 import { USE_TRASH, hasHistory } from "./requests.js";
 import { chooseChanges, restoreFolder } from "./restore.js";
-import { Tally } from "./tally.js";
 import { emptyTrash } from "./trash.js";
 import { mayPurge, mayRestore } from "./version_actions.js";
 
@@ -42,18 +42,19 @@ export class HistoryControls {
   /** @param {FolderListing} listing @param {Entry[]} chosen @param {Entry[]} found by a search, beyond the listing */
   draw(listing, chosen, found) {
     this.buttons.hidden = !this.isOffered;
-    if (this.mode.at) redraw(this.bar, this.pastBar(listing));
+    if (this.mode.at) redraw(this.bar, this.pastBar(listing, chosen));
     else if (this.mode.deleted) redraw(this.bar, this.deletedBar(listing, chosen, found));
   }
 
-  /** @param {FolderListing} listing */
-  pastBar(listing) {
+  /** @param {FolderListing} listing @param {Entry[]} chosen */
+  pastBar(listing, chosen) {
     const { scope } = this;
     const { at } = listing;
     const { status, trash_s } = scope.versioning;
     const isUndoable = status === "enabled" || Boolean(trash_s);
     const isRestorable = at && mayRestore(scope);
-    const restore = isRestorable && isUndoable && h("button", { class: "primary", onclick: () => this.restore(at).catch(noteFailure) }, "Restore folder…");
+    const label = chosen.length > 1 || chosen[0]?.isFolder === false ? "Restore selected…" : "Restore folder…";
+    const restore = isRestorable && isUndoable && h("button", { class: "primary", onclick: () => this.restore(at, chosen).catch(noteFailure) }, label);
     return [
       h("p", { class: "grow" }, at && ["As of ", h("strong", {}, moment(Date.parse(at))), " · read-only"]),
       h("div", { class: "actions" }, h("a", { class: "button", href: folderAddress(scope.bucket, scope.prefix) }, "Back to now"), restore),
@@ -62,10 +63,10 @@ export class HistoryControls {
     ];
   }
 
-  /** @param {string} at */
-  async restore(at) {
+  /** @param {string} at @param {Entry[]} chosen */
+  async restore(at, chosen) {
     const selection = this.scope.may(USE_TRASH) ? await chooseChanges(this.scope, at) : {};
-    if (selection) await restoreFolder(this.scope, at, selection);
+    if (selection) await restoreFolder(this.scope, chosen, at, selection);
   }
 
   /** @param {FolderListing} listing @param {Entry[]} chosen @param {Entry[]} found */
@@ -93,7 +94,7 @@ export class HistoryControls {
 
   async pickTime() {
     const { bucket, prefix } = this.scope;
-    const time = timeField(Date.parse(this.mode.at ?? "") || Date.now() - HOUR_MS);
+    const time = pastField(Date.parse(this.mode.at ?? "") || Date.now() - HOUR_MS);
     const read = async () => {
       const at = new Date(time.read()).toISOString();
       // The node judges the time while it can still be corrected.
@@ -104,6 +105,13 @@ export class HistoryControls {
     const at = await ask({ title: "Show this folder as it was", content, submit: "Show", read });
     if (at) go(folderAddress(bucket, prefix, { at }));
   }
+}
+
+/** Times are shown in whole seconds, so one that is typed in includes all of its second. @param {number} unixMs */
+export function pastField(unixMs) {
+  const time = timeField(unixMs);
+  const read = () => (time.read() === unixMs ? unixMs : Math.max(time.read(), Math.min(time.read() + 999, Date.now())));
+  return { ...time, read };
 }
 
 /** What a listing of the past lacks. @param {FolderListing} listing @param {string} words for its unavailable objects */

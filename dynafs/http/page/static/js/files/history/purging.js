@@ -1,8 +1,8 @@
 /** Removing all versions of deleted files, a page of their listing at a time. */
 
-import { call, fileUrl } from "../../api.js";
-import { atOnce } from "../changes.js";
-import { newerThan, nodeSecond } from "../cutoff.js";
+import { call, fileUrl, hasStatus } from "../../api.js";
+import { atOnce } from "../../operations/run.js";
+import { newerThan } from "../cutoff.js";
 import { FILES_MAX, deleteAll } from "../deletes.js";
 import { locksInWords } from "./locks.js";
 import { listVersions, routeUrl } from "./requests.js";
@@ -16,13 +16,13 @@ const FILE_VERSIONS_MAX = 16;
 
 /**
  * @param {string} bucket @param {Target[]} targets @param {Set<string> | null} chosen the paths that were confirmed, null for all deleted files
- * @param {AbortSignal} signal @returns {AsyncGenerator<Outcome>}
+ * @param {import("../cutoff.js").Start} start @param {AbortSignal} signal @returns {AsyncGenerator<Outcome>}
  */
-export async function* purgeFiles(bucket, targets, chosen, signal) {
+export async function* purgeFiles(bucket, targets, chosen, start, signal) {
   /** @type {Version[][]} */
   const files = [];
   let entries = 0;
-  const isNewer = newerThan(await nodeSecond());
+  const isNewer = newerThan(start);
   for await (const versions of histories(bucket, targets, signal)) {
     const [{ path, is_delete_marker, is_latest }] = versions;
     if (!(chosen ? chosen.has(path) : is_delete_marker)) continue;
@@ -41,14 +41,19 @@ export async function* purgeFiles(bucket, targets, chosen, signal) {
 }
 
 /** Yield the versions of each file, newest first. @param {string} bucket @param {Target[]} targets @param {AbortSignal} signal @returns {AsyncGenerator<Version[]>} */
-async function* histories(bucket, targets, signal) {
+export async function* histories(bucket, targets, signal) {
   for (const { path, isFolder } of targets) {
     const address = isFolder ? `/v1/versions/${encodeURIComponent(bucket)}` : routeUrl("versions", bucket, path);
     /** @type {Version[]} */
     const versions = [];
-    for await (const one of listVersions(address, isFolder ? { prefix: path } : {}, signal)) {
-      if (versions.length && versions[0].path !== one.path) yield versions.splice(0);
-      versions.push(one);
+    try {
+      for await (const one of listVersions(address, isFolder ? { prefix: path } : {}, signal)) {
+        if (versions.length && versions[0].path !== one.path) yield versions.splice(0);
+        versions.push(one);
+      }
+    } catch (error) {
+      // An earlier run has purged this file.
+      if (isFolder || versions.length || !hasStatus(error, 404)) throw error;
     }
     if (versions.length) yield versions;
   }

@@ -4,27 +4,32 @@ import { keyNames } from "../../activity/changes.js";
 import { ApiError, call, sentence } from "../../api.js";
 import { h } from "../../element.js";
 import { choice, field, textInput } from "../../fields.js";
-import { count, counted, moment } from "../../format.js";
+import { counted, moment } from "../../format.js";
 import { ask } from "../../notes.js";
-import { withProgress } from "../../progress.js";
+import { refuseConflicts } from "../../operations/journal.js";
+import { operation } from "../../operations/operate.js";
+import { atOnce } from "../../operations/run.js";
+import { Tally } from "../../operations/tally.js";
+import { lookUp } from "../../progress.js";
 import { withRetries } from "../../retries.js";
-import { folderAddress, go } from "../../router.js";
-import { atOnce } from "../changes.js";
-import { Tally } from "./tally.js";
+import { currentRoute, folderAddress, go } from "../../router.js";
+import { outermost, titleOf } from "../changes.js";
 import { fate } from "./wording.js";
 
 /** @typedef {{deleted_only?: true, by_key?: string}} Selection the changes to undo; by default all */
 /** @typedef {Selection & {path: string, at?: string, limit?: number, bucket_id?: string, to?: string}} Request the limit 1 selects one object; the id names a deleted bucket */
+/** @typedef {{bucket: string, prefix: string, requests: Request[], total: number, startedMs: number}} Job startedMs: by the node, before the first change */
 
 /** Files per request: few enough that progress moves and Stop takes effect soon. */
 const PAGE_SIZE = 200;
 const LEFT = { unavailable: "left alone: the earlier state is not kept", conflict: "left alone: written since", failed: "failed" };
 const PLANNED = { restored: "will be restored", deleted: "did not exist then and will be deleted", ...LEFT };
 const DONE = { restored: "restored", deleted: "deleted", ...LEFT };
+/** What the node's actions are to a run; all others leave an object alone. @type {Record<string, string>} */
+const OUTCOMES = { restored: "done", deleted: "done", failed: "failed" };
 const COPIES = "Copies by dynafs mirror have the time at which they were copied.";
 
-/** When an unfinished restore began: undoing the run that finishes it has to go back that far. @type {WeakMap<Scope, number>} */
-const firstStarts = new WeakMap();
+const start = operation("restore", { done: "restored", prepare, left, undoing });
 
 /** One pass over folders and objects. */
 class Pass {
@@ -48,25 +53,30 @@ class Pass {
     return this.tally.total + this.unchanged;
   }
 
-  /** @param {import("../../progress.js").Progress} progress @param {number} [total] files, if known */
-  run({ report, signal }, total) {
+  /** @param {AbortSignal} signal @param {(changes: {action: string, path: string, reason: string}[]) => void} onpage */
+  run(signal, onpage) {
     return atOnce(this.requests, async (request) => {
-      let cursor = "";
-      do {
-        signal.throwIfAborted();
-        if (total) report(`${count(this.examined)} of ${counted(Math.max(total, this.examined), "object")}`, this.examined / total);
-        else report(`${counted(this.examined, "object")} compared`);
-        // A request in flight is not aborted, so that what it changes is counted.
-        const page = await withRetries(() => call("POST", this.address, { json: { ...request, cursor } }), signal);
-        for (const { action, path, error } of page.changes) this.tally.add(action, path, error ? sentence(error.message) : "");
-        for (const warning of page.warnings) this.warnings.add(warning);
-        this.unchanged += page.unchanged;
-        this.absent += page.absent ?? 0;
-        this.selected += page.selected ?? 0;
-        this.revived ??= page.revived;
-        cursor = page.cursor;
-      } while (cursor && request.limit > 1);
+      for await (const changes of this.pages(request, signal)) onpage(changes);
     });
+  }
+
+  /** @param {Request & {limit: number}} request @param {AbortSignal} signal @returns {AsyncGenerator<{action: string, path: string, reason: string}[]>} */
+  async *pages(request, signal) {
+    let cursor = "";
+    do {
+      signal.throwIfAborted();
+      // A request in flight is not aborted, so that what it changes is counted.
+      const page = await withRetries(() => call("POST", this.address, { json: { ...request, cursor } }), signal);
+      const changes = page.changes.map((/** @type {any} */ { action, path, error }) => ({ action, path, reason: error ? sentence(error.message) : "" }));
+      for (const { action, path, reason } of changes) this.tally.add(action, path, reason);
+      for (const warning of page.warnings) this.warnings.add(warning);
+      this.unchanged += page.unchanged;
+      this.absent += page.absent ?? 0;
+      this.selected += page.selected ?? 0;
+      this.revived ??= page.revived;
+      yield changes;
+      cursor = page.cursor;
+    } while (cursor && request.limit > 1);
   }
 
   /** The node's time before any change. The first page cannot tell it if that is retried. @returns {Promise<number>} */
@@ -108,25 +118,31 @@ export async function chooseChanges({ isOperator, signal }, at) {
   return ask({ title: "What should be undone?", content: [kinds, whose], submit: "Preview", read });
 }
 
-/** @param {Scope} scope @param {string} at ISO 8601 @param {Selection} [selection] */
-export function restoreFolder(scope, at, selection = {}) {
+/** @param {Scope} scope @param {Entry[]} chosen without any, the whole folder @param {string} at ISO 8601 @param {Selection} [selection] */
+export function restoreFolder(scope, chosen, at, selection = {}) {
   const { deleted_only, by_key } = selection;
-  let what = "The folder and its subfolders go back to ";
-  if (deleted_only) what = "The objects of this folder and its subfolders come back that were deleted since ";
-  else if (by_key) what = `In this folder and its subfolders, this undoes what the key ${by_key} did since `;
+  const targets = chosen.length ? outermost(chosen) : [{ path: scope.prefix, isFolder: true }];
+  const isFolder = targets.length === 1 && targets[0].isFolder;
+  const place = isFolder ? "this folder and its subfolders" : "the selection";
+  let what = isFolder ? "The folder and its subfolders go back to " : "The selection goes back to ";
+  if (deleted_only) what = `The objects of ${place} come back that were deleted since `;
+  else if (by_key) what = `In ${place}, this undoes what the key ${by_key} did since `;
   const rest = deleted_only ? "." : `. What is there now ${fate(scope.versioning)}.`;
   const text = h("p", {}, what, h("strong", {}, moment(Date.parse(at))), rest);
-  return restore(scope, [{ ...selection, at, path: scope.prefix }], { title: `Restore “${scope.bucket}/${scope.prefix}”?`, text, submit: "Restore" });
+  const requests = targets.map((one) => ({ ...selection, at, path: one.path, ...(!one.isFolder && { limit: 1 }) }));
+  return restore(scope, requests, { title: `Restore ${nameOf(scope.bucket, targets)}?`, text, submit: "Restore" });
 }
 
-/** @param {Scope} scope @param {Request[]} requests of one kind @param {{title: string, text?: HTMLElement, submit: string}} question */
-export async function restore(scope, requests, { title, text, submit }) {
-  const [{ deleted_only, by_key }] = requests;
-  const plan = new Pass(scope.bucket, requests, true);
-  await withProgress("Comparing with the present", async (progress) => {
-    await plan.run(progress);
-    progress.signal.throwIfAborted();
-  });
+/** @param {string} bucket @param {{path: string}[]} targets */
+const nameOf = (bucket, targets) => (targets.length === 1 ? `“${bucket}/${targets[0].path}”` : titleOf(targets));
+
+/** @param {Pick<Scope, "bucket" | "prefix">} scope @param {Request[]} requests of one kind @param {{title: string, text?: HTMLElement, submit: string}} question */
+export async function restore({ bucket, prefix }, requests, { title, text, submit }) {
+  const [{ deleted_only, by_key, bucket_id }] = requests;
+  const namesIn = (/** @type {string} */ name) => requests.map(({ path }) => `${name}/${path}`);
+  if (!bucket_id) refuseConflicts(namesIn(bucket));
+  const plan = new Pass(bucket, requests, true);
+  await lookUp("Comparing with the present", (progress) => plan.run(progress.signal, () => progress.report(`${counted(plan.examined, "object")} compared`)));
   const { revived } = plan;
   const content = plan.summary(PLANNED);
   const deleted = plan.tally.count("deleted");
@@ -142,34 +158,49 @@ export async function restore(scope, requests, { title, text, submit }) {
   } else if (text) content.unshift(text);
   const deletesAll = deleted > 0 && !deleted_only && !by_key && deleted + plan.absent === plan.examined;
   if (deletesAll) content.unshift(h("p", { class: "bad" }, `The folder had no objects then, so this deletes all of them. ${COPIES}`));
-  const read = () => firstStarts.get(scope) ?? plan.now();
-  const startedMs = await ask({ title, content, submit: deletesAll ? `Delete ${counted(deleted, "object")}` : submit, isDanger: deletesAll, read });
+  const startedMs = await ask({ title, content, submit: deletesAll ? `Delete ${counted(deleted, "object")}` : submit, isDanger: deletesAll, read: () => plan.now() });
   if (!startedMs) return;
-  firstStarts.set(scope, startedMs);
-  const pass = new Pass(scope.bucket, requests.map((one) => ({ ...one, bucket_id: revived?.id, to: revived?.to })), false);
-  const problem = await withProgress("Restoring", (progress) =>
-    pass.run(progress, plan.examined).catch((error) => {
-      if (!(error instanceof ApiError || progress.signal.aborted)) throw error;
-      return error instanceof ApiError ? error.message : "Stopped.";
-    }),
-  );
-  await showResult(scope, pass, startedMs, problem ?? "");
+  const job = { bucket, prefix, requests: requests.map((one) => ({ ...one, bucket_id: revived?.id, to: revived?.to })), total: plan.examined, startedMs };
+  await start({ title: `Restoring ${nameOf(bucket, requests)}`, names: namesIn(revived?.to ?? bucket), job });
 }
 
-/** @param {Scope} scope @param {Pass} pass @param {number} startedMs @param {string} problem why it ended early */
-async function showResult(scope, pass, startedMs, problem) {
-  const { prefix, signal } = scope;
-  const [{ bucket_id, to: bucket = scope.bucket }] = pass.requests;
-  const mayResume = Boolean(problem || pass.tally.count("failed"));
-  const isWhole = !problem && !pass.warnings.size && !Object.keys(LEFT).some((outcome) => pass.tally.count(outcome));
+/** @param {Job} job @returns {import("../../operations/operate.js").Work} */
+function prepare(job) {
+  const pass = new Pass(job.bucket, job.requests, false);
+  const shown = location.href;
+  return {
+    perform(run) {
+      run.total = job.total;
+      return pass.run(run.signal, (changes) => {
+        for (const { action, path, reason } of changes) run.tally.add(OUTCOMES[action] ?? "skipped", path, reason);
+        run.advance(pass.examined);
+      });
+    },
+    conclude() {
+      const isWhole = !pass.warnings.size && !Object.keys(LEFT).some((outcome) => pass.tally.count(outcome));
+      const { place, query } = currentRoute();
+      const [{ to }] = job.requests;
+      // The past, or the list of deleted buckets, gives way to the result, unless the user has gone elsewhere.
+      if (location.href === shown && place === "files" && (query.size || to)) go(folderAddress(to ?? job.bucket, job.prefix));
+      return ask({ title: isWhole ? "Restored" : "Partly restored", content: [...pass.summary(DONE), ...undoing(job)], submit: "Done", isResult: true, read: () => true });
+    },
+  };
+}
+
+/** @param {Job} job @param {AbortSignal} signal */
+async function* left({ bucket, requests }, signal) {
+  const plan = new Pass(bucket, requests, true);
+  for (const request of plan.requests) {
+    for await (const changes of plan.pages(request, signal)) {
+      yield changes.filter(({ action }) => action in OUTCOMES).map((one) => (one.action === "deleted" ? { ...one, reason: "It will be deleted." } : one));
+    }
+  }
+}
+
+/** @param {Job} job @returns {HTMLElement[]} */
+function undoing({ bucket, prefix, requests, startedMs }) {
   const href = folderAddress(bucket, prefix, { at: new Date(startedMs).toISOString() });
   /** @type {HTMLElement} */
   const before = h("a", { href, onclick: () => before.closest("dialog")?.close() }, "the folder as it was before");
-  const content = pass.summary(DONE);
-  if (!bucket_id) content.push(h("p", { class: "undo" }, "To undo this, restore ", before, "."));
-  const where = bucket_id && bucket === scope.bucket ? " If the bucket is back, do that in it, under Show deleted or Point in time." : "";
-  if (mayResume) content.unshift(h("p", { class: "bad" }, `${problem} Restore again to finish the rest.${where}`));
-  else firstStarts.delete(scope);
-  if (!mayResume && !signal.aborted) go(folderAddress(bucket, prefix));
-  await ask({ title: isWhole ? "Restored" : "Partly restored", content, submit: "Done", isResult: true, read: () => true });
+  return requests[0].bucket_id ? [] : [h("p", { class: "undo" }, "To undo this, restore ", before, ".")];
 }

@@ -5,6 +5,7 @@ import { h } from "../../element.js";
 import { choice, editable, field, select } from "../../fields.js";
 import { counted, moment, size } from "../../format.js";
 import { ask, confirmByTyping, note } from "../../notes.js";
+import { refuseConflicts } from "../../operations/journal.js";
 import { trashUrl } from "./requests.js";
 import { UNITS_S, period, unitOf } from "./wording.js";
 
@@ -97,6 +98,7 @@ export async function emptyTrash(bucket, path, bucket_id) {
   const of = path && ` of “${path}”${path.endsWith("/") ? "" : ` and “${path}/”`}`;
   const text = `This permanently erases ${amountOf(found)}${of} from the trash. Nobody can bring them back.`;
   const act = async () => {
+    refuseConflicts([`${bucket}/${path}`, `${bucket}/${path}/`]);
     const done = await request(false);
     note(`Erased ${amountOf(done)}`);
     if (done.versions_left) note(`${counted(done.versions_left, "version")} cannot be erased before the future date that a wrong clock has given to them.`, { isFailure: true, lasts_ms: 12000 });

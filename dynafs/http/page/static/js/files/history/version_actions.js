@@ -4,6 +4,7 @@ import { ApiError } from "../../api.js";
 import { h } from "../../element.js";
 import { moment } from "../../format.js";
 import { ask, note, noteFailure } from "../../notes.js";
+import { refuseConflicts } from "../../operations/journal.js";
 import { activeRetention, bypassChoice, editRetention, isRetentionBinding, toggleLegalHold } from "./locks.js";
 import { makeCurrent, purge, readKeeping, restoreOne } from "./requests.js";
 import { endOf, fate } from "./wording.js";
@@ -33,6 +34,7 @@ export function actionsFor(scope, version) {
 /** @param {Scope} scope @param {Entry} version @param {string} [at] when it was current; the id "null" may name another by now @returns {Promise<boolean>} */
 export async function restoreVersion({ bucket }, version, at) {
   try {
+    refuseConflicts([`${bucket}/${version.path}`]);
     const versioning = await readKeeping(bucket);
     const { path, version_id, ended } = version;
     const usesTrash = Boolean(versioning.trash_s) || Boolean(ended) || versioning.status === "off";
@@ -60,6 +62,7 @@ async function removeVersion({ bucket }, version) {
   const text = h("p", {}, `The ${what} of ${moment(version.modified_unix_ms)} is removed from the history of “${version.name}”. It ${endOf(versioning)}.${next}`);
   const bypass = bypassChoice("This version is still locked.", true);
   const read = async () => {
+    refuseConflicts([`${bucket}/${version.path}`]);
     await purge(bucket, version, bypass.input.checked);
     return true;
   };

@@ -1,7 +1,7 @@
 /** The outcomes of work on many files: all are counted, the first of each kind are named. */
 
-import { h } from "../../element.js";
-import { count, counted } from "../../format.js";
+import { h } from "../element.js";
+import { count, counted } from "../format.js";
 
 const NAMED_MAX = 100;
 /** Longer lists start folded. */
