@@ -146,7 +146,7 @@ async def test_move_replaces_only_what_was_asked_about(open_page: OpenPage, expe
     await expect(page.get_by_text("b.txt was stored meanwhile")).to_be_visible()
     for name, text in (("a.txt", "mine"), ("b.txt", "theirs")):
         assert await (await page.request.get(f"/v1/files/overtaken/{name}")).text() == text
-    await _rename(page, "a.txt", "b.txt")
+    await page.get_by_role("button", name="Continue").click()
     await page.get_by_label("Replace them").check()
     await page.get_by_role("dialog").get_by_role("button", name="Move").click()
     await expect(page.get_by_role("row", name="a.txt")).to_have_count(0)
