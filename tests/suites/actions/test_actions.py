@@ -162,7 +162,10 @@ async def test_failing_call_is_reported_unless_all_was_done(stage, prepare, row)
     assert tried
 
 
-@each(NAMED[name] for name in ("rm: folders", "fs.rm", "files/removing.js", "files/moving.js", "files/attributes.js"))
+@each(
+    NAMED[name]
+    for name in ("rm: folders", "fs.rm", "files/removing.js", "files/relocating.js: move", "files/attributes.js")
+)
 async def test_job_is_done_in_a_bucket_without_conditions(prepare, row):
     scene = await prepare(row, consistency="available", w=3)
     assert not await row.run(scene)
@@ -190,7 +193,7 @@ async def test_rm_keeps_the_same_contents_written_during_its_question(prepare, m
 async def test_console_keeps_the_same_contents_written_during_its_question(prepare, consistency):
     scene = await prepare(NAMED["files/removing.js"], consistency=consistency, w=3)
     again = "await (await load('api.js')).send('PUT', `/v1/files/${bucket}/d/a`, {body: 'outer'})"
-    assert "Kept 1 object" in await delete("d/a", again)(scene)
+    assert "Not all objects were deleted" in await delete("d/a", again)(scene)
     assert not await scene.unmet(OBJECTS)
 
 

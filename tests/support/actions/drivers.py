@@ -40,7 +40,7 @@ _START = """async ([module, bucket]) => {
 _OUTCOME = """async () => {
     for (;;) {
         const texts = (selector) => [...document.querySelectorAll(selector)].map((one) => one.textContent);
-        const notices = texts(".note, dialog h1").filter((text) => /^(Kept|Not all|Partly|Replace \\d)/.test(text));
+        const notices = texts(".note, dialog h1").filter((text) => /^(Kept|Not |Partly|Replace \\d)/.test(text));
         const failure = [...texts("dialog [role=alert], .note.failure"), ...notices].join("");
         if (failure || action.hasEnded) return failure;
         await new Promise((resolve) => setTimeout(resolve, 30));

@@ -48,7 +48,8 @@ def dialog(module, call, sign, rival, *steps):
 
 
 def rename(path, to, *steps):
-    call = f"await it.renameEntry(bucket, await row('{path}'), nothing)"
+    call = f"""const entry = await row('{path}');
+        await (it.moveEntries ? it.moveEntries(bucket, 'd/', [entry]) : it.renameEntry(bucket, entry, nothing))"""
     return console("files/moving.js", call, ("Path in", to), "Move", *steps)
 
 
@@ -199,9 +200,9 @@ FSSPEC = [
 ]
 CONSOLE = [
     Row("files/removing.js", delete("d/"), GONE, write("d/a")),
-    Row("files/moving.js", rename("d/a", "d/d/a", REPLACE, "Move"), {"d/a": None, "d/d/a": "outer"}, write("d/d/a"),
-        DEEPER, (rename("d/d/", "d", REPLACE, "Move"),)),
-    Row("files/copying.js", copy("d/a", "d/d/a", REPLACE, "Copy"), {"d/d/a": "outer"}, write("d/d/a"),
+    Row("files/relocating.js: move", rename("d/a", "d/d/a", REPLACE, "Move"), {"d/a": None, "d/d/a": "outer"},
+        write("d/d/a"), DEEPER, (rename("d/d/", "d"),)),
+    Row("files/relocating.js: copy", copy("d/a", "d/d/a", REPLACE, "Copy"), {"d/d/a": "outer"}, write("d/d/a"),
         DEEPER, (copy("d/d/", "d"),)),
     Row("files/attributes.js",
         console("files/attributes.js", "await it.editAttributes(bucket, await row('d/a'), nothing)",
@@ -233,7 +234,8 @@ CONSOLE = [
                 isNew: true, etag: (await row('d/a')).etag, signal, onprogress: nothing})"""),
         {"d/a": "mine"}, write("d/a")),
     edit("files/incomplete_uploads.js",
-         console("files/incomplete_uploads.js", "it.showUploads(bucket); await untilClosed()",
+         console("files/incomplete_uploads.js",
+                 "it.showUploads(bucket); await until(() => notes.shelf.textContent.includes('Aborted'))",
                  "Abort these…", ["Also abort"], "Abort"),
          "!ours", Rival(request("/uploads", {"bucket": "$B", "path": "theirs"}, "POST"),
                         {"/buckets/$B/uploads": "theirs"}),

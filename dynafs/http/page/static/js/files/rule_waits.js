@@ -63,8 +63,9 @@ async function cancel(bucket, shown) {
   /** @type {Wait} */
   const wait = await call("GET", `${path}/lifecycle/wait`);
   if (!wait.until_unix_ms) throw new ApiError("Nothing is cancelled: no rule waits any more.", 0, "not_waiting");
-  const { latest } = wait;
-  if (!latest || JSON.stringify(latest) !== JSON.stringify(shown.latest)) throw new ApiError("Nothing is cancelled: the rules have changed meanwhile.", 0, "rules_changed");
+  const latest = wait.latest ?? wait;
+  const changeOf = (/** @type {Change} */ one) => JSON.stringify([one.rule_ids, one.earlier, one.is_for_suspension]);
+  if (changeOf(latest) !== changeOf(shown.latest ?? shown)) throw new ApiError("Nothing is cancelled: the rules have changed meanwhile.", 0, "rules_changed");
   if (latest.is_for_suspension) await call("PUT", `${path}/versioning`, { json: { status: "enabled" } });
   else await saveReviewed(bucket, latest.earlier, () => call("PUT", `${path}/lifecycle`, { json: latest.earlier, headers }));
   note("Change cancelled");

@@ -66,7 +66,7 @@ export class HistoryControls {
   /** @param {string} at @param {Entry[]} chosen */
   async restore(at, chosen) {
     const selection = this.scope.may(USE_TRASH) ? await chooseChanges(this.scope, at) : {};
-    if (selection) await restoreFolder(this.scope, chosen, at, selection);
+    if (selection) await restoreFolder(this.scope, at, selection, chosen);
   }
 
   /** @param {FolderListing} listing @param {Entry[]} chosen @param {Entry[]} found */

@@ -118,8 +118,8 @@ export async function chooseChanges({ isOperator, signal }, at) {
   return ask({ title: "What should be undone?", content: [kinds, whose], submit: "Preview", read });
 }
 
-/** @param {Scope} scope @param {Entry[]} chosen without any, the whole folder @param {string} at ISO 8601 @param {Selection} [selection] */
-export function restoreFolder(scope, chosen, at, selection = {}) {
+/** @param {Scope} scope @param {string} at ISO 8601 @param {Selection} [selection] @param {Entry[]} [chosen] without any, the whole folder */
+export function restoreFolder(scope, at, selection = {}, chosen = []) {
   const { deleted_only, by_key } = selection;
   const targets = chosen.length ? outermost(chosen) : [{ path: scope.prefix, isFolder: true }];
   const isFolder = targets.length === 1 && targets[0].isFolder;
