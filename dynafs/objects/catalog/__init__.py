@@ -15,7 +15,8 @@ Map:
 - Their settings: `bucket_settings`, `versioning`, `commit_modes`, `rule_dates`, `notifications`, `blocked_encryption`
 - Their sizes: `usage`, `upload_usage`, `quotas`
 - Access to them: `bucket_access`, `public_access`, `acls`, `file_acls`, `policies`, `policy_support`
-- Access keys: `access_keys`, `key_records`, `key_changes`, `effective_keys`, `roles`, `sessions`, `logouts`, `links`
+- Access keys: `access_keys`, `key_records`, `key_changes`, `lockouts`, `effective_keys`, `roles`, `sessions`,
+  `logouts`, `links`
 - Listings: `listing`, `listing_draft`, `listing_slots`, `row_pages`, `page_round`, `page_shares`, `nominations`
 - History: `versions`, `aliases`
 - The cluster's records: `keyring`, `targets`

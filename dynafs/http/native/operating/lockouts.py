@@ -14,7 +14,7 @@ from dynafs.objects.catalog.lockouts import keeping_operate
 _FIELD = HeaderField(KEEP_OPERATE, "409 if the change would take `operate` from the caller", {"enum": ["true"]})
 
 
-def guarded[R](resource: Resource[R]) -> Resource[R]:
+def guarded(resource: Resource[Any]) -> Resource[Any]:
     """Return a resource whose changes of a key, a group or a named policy take that header."""
     return replace(resource, routes=tuple(map(_guarded, resource.routes)))
 

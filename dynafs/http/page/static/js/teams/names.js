@@ -18,7 +18,7 @@ export const groupUrl = (name) => `/v1/groups/${encodeURIComponent(name)}`;
 export function chips(kind, names = [], states = {}) {
   const marks = (/** @type {string} */ name) => Object.keys(states).filter((word) => states[word]?.includes(name)).map((word) => h("span", { class: "bad" }, ` (${word})`));
   const rest = names.length > CHIPS_MAX ? [h("li", { class: "soft" }, `and ${count(names.length - CHIPS_MAX)} more`)] : [];
-  return [...names.slice(0, CHIPS_MAX).map((name) => h("li", { class: "grant" }, `${kind}: ${name}`, marks(name))), ...rest];
+  return [...names.slice(0, CHIPS_MAX).map((name) => h("li", { class: "grant" }, h("span", {}, `${kind}: ${name}`, marks(name)))), ...rest];
 }
 
 /**
