@@ -88,7 +88,7 @@ class Folder {
     this.columns = h("div", { class: "grid-head" });
     this.empty = h("div", { class: "folder-empty", hidden: true });
     this.filter = h("input", {
-      type: "search", placeholder: "Search", "aria-label": "Search this folder",
+      type: "search", placeholder: "Search", "aria-label": "Search this folder and its subfolders",
       oninput: () => this.onSearch(), spellcheck: "false",
     });
     /** @type {Grid<Entry>} */

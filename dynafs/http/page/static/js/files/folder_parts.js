@@ -20,7 +20,7 @@ const NO_NAME = "(no name)";
 
 /** @param {Entry} entry @param {import("../element.js").Child} folderSize @returns {HTMLElement[]} */
 export function cells(entry, folderSize) {
-  const name = h("span", { class: entry.is_delete_marker ? "name deleted" : "name", role: "gridcell" }, entry.isFolder ? icon("files") : typeIcon(entry.content_type), h("span", {}, entry.name || NO_NAME), encryptionMark(entry));
+  const name = h("span", { class: entry.is_delete_marker ? "name deleted" : "name", role: "gridcell" }, entry.isFolder ? icon("files") : typeIcon(entry.content_type), h("span", {}, entry.name || NO_NAME), encryptionMark(entry), entry.place && h("span", { class: "soft" }, ` in ${entry.place}`));
   if (entry.isFolder) return [name, h("span", { class: "size number", role: "gridcell" }, entry.is_delete_marker ? h("span", { class: "tag deleted" }, "Deleted") : folderSize)];
   return [
     name,
@@ -67,7 +67,7 @@ export function downloadLink(bucket, prefix, chosen, isAll, mode) {
 /** @param {import("./search.js").FolderSearch} search */
 export function nothingFound({ text, isComplete, isRunning }) {
   const title = isComplete ? `No name contains “${text}”` : isRunning ? "Searching…" : `No match for “${text}” so far`;
-  return h("div", { class: "empty" }, icon("search"), h("h2", {}, title), h("p", {}, "The search does not look inside subfolders."));
+  return h("div", { class: "empty" }, icon("search"), h("h2", {}, title));
 }
 
 /** @param {string} bucket @param {string} prefix @param {boolean} mayWrite */

@@ -7,6 +7,7 @@ import { byName } from "../format.js";
  * @typedef {object} Entry
  * @property {string} path a folder's ends with "/"
  * @property {string} name the last part of the path
+ * @property {string} [place] the subfolder in which a search has found it
  * @property {boolean} isFolder
  * @property {number} size_bytes
  * @property {number} modified_unix_ms

@@ -1,8 +1,8 @@
 /**
- * The entries of a folder whose names contain a text, in any case.
+ * The entries of a folder whose names contain a text, in any case, and such objects in its subfolders.
  *
- * Nodes find names only by prefix, which the folder's own listing does. For other matches all names have to be read, so
- * the search goes in bounded steps, keeps only the matches, and says how far it got.
+ * Folders are no objects, so only the folder's own listing has them. That is read in bounded steps, of which the search
+ * keeps only the matches, and says how far it got. `subfolder_search.js` then finds the objects.
  */
 
 import { ApiError, hasStatus } from "../api.js";
@@ -10,6 +10,7 @@ import { h, redraw } from "../element.js";
 import { counted } from "../format.js";
 import { escaped } from "../text.js";
 import { FolderListing, STEP_MAX, WHOLE_MAX } from "./listing.js";
+import { SubfolderSearch } from "./subfolder_search.js";
 
 /** @typedef {import("./listing.js").Cursors} Cursors */
 /** @typedef {{start: Cursors | null, next: Cursors | null, count: number, last: string, matches: Entry[]}} Page start, next: cursors; last: a path */
@@ -18,9 +19,6 @@ const TYPING_PAUSE_MS = 150;
 
 /** A name is found as it is shown, escapes included. Upper case also equates "ß" with "ss". @param {string} text */
 const folded = (text) => escaped(text).toLowerCase().toUpperCase().normalize();
-
-/** @param {Page[]} pages */
-const entriesIn = (pages) => pages.reduce((sum, page) => sum + page.count, 0);
 
 export class FolderSearch {
   /** @param {Scope} scope @param {FolderMode} mode @param {() => void} onfound */
@@ -31,6 +29,7 @@ export class FolderSearch {
     this.text = "";
     /** what has been searched @type {Page[]} */
     this.pages = [];
+    this.below = new SubfolderSearch(scope, mode, "");
     /** matches that were on the screen already, until there are pages @type {Entry[]} */
     this.known = [];
     /** whether it went beyond the first step, and is too costly to repeat for every change */
@@ -43,40 +42,64 @@ export class FolderSearch {
   }
 
   get isComplete() {
-    return !this.text || this.pages.at(-1)?.next === null;
+    return !this.text || (this.isListed && this.below.isComplete);
+  }
+
+  /** Whether all of the folder's own entries have been read. */
+  get isListed() {
+    return this.pages.at(-1)?.next === null;
   }
 
   /** @param {FolderListing} listing @returns {Entry[]} the matches that it does not cover */
   beyond({ prefix, begins }) {
-    const matches = this.pages.length ? this.pages.flatMap((page) => page.matches) : this.known;
-    const unique = new Map(matches.map((one) => [one.path, one]));
-    return [...unique.values()].filter((one) => !one.path.startsWith(prefix + begins));
+    const listed = this.pages.length ? this.pages.flatMap((page) => page.matches) : this.known;
+    const unique = new Map([...this.below.matches, ...listed].map((one) => [one.path, one]));
+    return [...unique.values()].filter((one) => one.place || !one.path.startsWith(prefix + begins));
   }
 
   /** @param {string} text empty ends the search @param {Entry[]} shown */
   begin(text, shown) {
     this.text = text;
     this.pages = [];
+    this.below = new SubfolderSearch(this.scope, this.mode, text);
     this.known = this.matching(shown);
     this.isExtended = false;
     return this.run(async (signal) => {
       if (!text) return;
       await new Promise((resolve) => setTimeout(resolve, TYPING_PAUSE_MS));
       await this.scan(this.pages, WHOLE_MAX, signal);
+      await this.scanBelow(this.below, WHOLE_MAX, signal);
     });
   }
 
   extend() {
     this.isExtended = true;
-    return this.run((signal) => this.scan(this.pages, STEP_MAX, signal));
+    return this.run(async (signal) => {
+      await this.scan(this.pages, STEP_MAX, signal);
+      await this.scanBelow(this.below, WHOLE_MAX, signal);
+    });
   }
 
-  /** Bring the matches up to date. An extended search reads only the pages that had some. */
+  /** Bring the matches up to date. An extended search lists only the pages that had some. */
   async refresh() {
     if (!this.text) return;
     await this.run(async (signal) => {
       if (!this.isExtended) this.pages = await this.scan([], WHOLE_MAX, signal);
       else for (const page of this.pages.filter((one) => one.matches.length)) page.matches = await this.reread(page, signal);
+      const below = new SubfolderSearch(this.scope, this.mode, this.text);
+      await this.scanBelow(below, Math.max(WHOLE_MAX, this.below.matches.length), signal);
+      this.below = below;
+    });
+  }
+
+  /** @param {SubfolderSearch} below @param {number} max @param {AbortSignal} signal */
+  scanBelow(below, max, signal) {
+    return below.scan(max, (entries) => this.matching(entries), signal, () => {
+      if (below.cursor) this.isExtended = true;
+      // The matches of an earlier search stay on the screen until this one has as many.
+      if (below.matches.length >= this.below.matches.length) this.below = below;
+      this.drawBar();
+      this.onfound();
     });
   }
 
@@ -150,19 +173,20 @@ export class FolderSearch {
   }
 
   drawBar() {
-    this.bar.hidden = !this.failure && !this.isExtended && (this.isComplete || !this.pages.length);
+    this.bar.hidden = !this.failure && !this.isExtended && !this.below.isRefused && (this.isListed || !this.pages.length);
     if (this.bar.hidden) return redraw(this.bar);
     const failure = this.failure && h("span", { class: "bad" }, `The search failed. ${this.failure} `);
     redraw(this.bar, h("p", { class: "grow", role: "status" }, failure, this.reachInWords()), h("div", { class: "actions" }, this.button()));
   }
 
   reachInWords() {
-    const searched = counted(entriesIn(this.pages), "entry", "entries");
-    const staleness = this.isExtended ? " Later changes may be missing." : "";
-    if (this.isComplete) return `Searched all ${searched}.${staleness}`;
-    const last = this.pages.filter((page) => page.count).at(-1)?.last.slice(this.scope.prefix.length);
-    if (!last) return "";
-    return `Searched the first ${searched}, up to “${last}”. Beyond that, only names that begin exactly with “${this.text}” are shown.${staleness}`;
+    const { below } = this;
+    const objects = `${below.isComplete ? "all" : "the first"} ${counted(below.searched, "object")}`;
+    const reach = below.isRefused ? "Your key may not search subfolders." : `Searched ${objects} here and in subfolders.`;
+    const last = !this.isListed && this.pages.filter((page) => page.count).at(-1)?.last.slice(this.scope.prefix.length);
+    const missed = below.isComplete && !below.isRefused ? "Folders" : "Names";
+    const unread = last && `${missed} after “${last}” may be missing, unless they begin exactly with “${this.text}”.`;
+    return [reach, unread, this.isExtended && !this.isRunning && "Later changes may be missing."].filter(Boolean).join(" ");
   }
 
   button() {
