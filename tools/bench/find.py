@@ -135,7 +135,8 @@ async def measure_store(store: Store, chosen: argparse.Namespace) -> dict[tuple[
                 peaks = {pid: machine.peak_resident_bytes(pid) for pid in idle}
                 added_bytes = max(peaks[pid] - idle[pid] for pid in idle)
                 print(
-                    f"  {store.name:7}{files:>10,} by {name:5}{found.took_s:7.2f} s   cpu of nodes {found.cpu_s:6.2f} s   "
+                    f"  {store.name:7}{files:>10,} by {name:5}{found.took_s:7.2f} s"
+                    f"   nodes' cpu {found.cpu_s:6.2f} s   "
                     f"node {max(peaks.values()) >> 20} MiB (+{added_bytes >> 20})   "
                     f"command {int(found.peak_bytes) >> 20} MiB",
                     flush=True,

@@ -80,3 +80,12 @@ async def test_planted_escalation_is_found(search, monkeypatch, plant):
     plant(monkeypatch)
     with pytest.raises(Escalation):
         await search(0)
+
+
+async def test_a_search_that_ignores_a_deny_is_found(search, monkeypatch):
+    async def reads_all(*_):
+        return True
+
+    monkeypatch.setattr("dynafs.http.native.search._reads_all", reads_all)
+    with pytest.raises(Escalation, match="a search tells"):
+        await search(0, call_count=0)

@@ -18,6 +18,7 @@ from dynafs.api.spec import GroupSpec, KeySpec, PolicySpec, Spec
 from dynafs.core.access.key import FIRST_KEY_NAME
 from dynafs.core.access.minio.sealing import derive_key, seal
 from tests.support.contract.deployment import Deployment
+from tests.support.contract.search_leaks import label_objects, leaks
 from tests.support.contract.sessions import Temporary, issued
 from tests.support.policy_documents import key_document, statement
 from tools.bench.s3_requests import Signer
@@ -161,6 +162,13 @@ class Search:
         for one, powers in self._powers.items():
             if await self._powers_of(one) != powers:
                 raise Escalation(f"a refused call has changed the powers of {one.credential.key_id}")
+        await self._check_searches()
+
+    async def _check_searches(self) -> None:
+        await label_objects(self._deployment)
+        for one in self._powers:
+            if leaked := await leaks(self._http, self._deployment.url, one.credential.bearer):
+                raise Escalation(f"a search tells {one.credential.key_id} of {sorted(leaked)}")
 
     async def _set_up(self) -> None:
         client = self._deployment.admin.client
