@@ -230,6 +230,17 @@ async def test_a_link_reaches_its_folder_as_far_as_its_maker_does_now(office):
     assert await reach("") == set()
 
 
+def test_a_condition_on_the_prefix_opens_no_object():
+    async def main(bucket):
+        condition = {"StringLike": {"s3:prefix": "a/*"}}
+        policy = document(statement(action="s3:*", Resource=[f"{ARN}demo", f"{ARN}demo/*"], Condition=condition))
+        await bucket.services.bucket_policies.replace(BUCKET, policy)
+        [way] = (await who(bucket.services, "")).accessors[0].ways
+        assert (way.place, way.actions) == ("demo/a/", ("s3:ListBucket", "s3:ListBucketVersions"))
+
+    run_with_bucket(main)
+
+
 def test_a_folder_that_is_too_large_to_search_is_not_called_private(monkeypatch):
     async def main(bucket):
         await apply(bucket.services, Spec({BUCKET: BucketSpec(file_acls="on")}))
@@ -251,9 +262,11 @@ async def test_many_keys_are_read_by_scans_that_trust_no_stale_copy(office):
     await apply(office.n1, Spec({}, dict.fromkeys(names, KeySpec(secret=SECRET, grants={BUCKET: ("read",)}))))
     await office.isolate_n3()
     await office.n1.access_keys.update("user-7", lambda key: key.without_grant(BUCKET, ("read",)))
+    stamps = await office.n1.key_records.stamps()
     await office.heal()
     read = []
     records = office.n3.key_records
+    records.stamps = lambda _: asyncio.sleep(0, stamps)  # as by a listing that has not heard n3, and so not repaired it
     read_many = records.read_many
     records.read_many = lambda ids: read.extend(ids) or read_many(ids)
     listed = {one.id for one in (await who(office.n3, "")).accessors}

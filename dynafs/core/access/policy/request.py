@@ -29,7 +29,7 @@ class Request:
 
     path: the file's path or the prefix of a listing. It is None in an early check, before the path is known.
     tags: the file's tags, or None until they have been read.
-    below: in an early check, what the path is known to begin with.
+    below: turns an early check into one for all paths that begin with it.
     """
 
     action: Action
@@ -38,7 +38,7 @@ class Request:
     context: RequestContext = NO_CONTEXT
     now_ms: int = 0
     tags: Mapping[str, str] | None = None
-    below: str = ""
+    below: str | None = None
 
     @property
     def is_early(self) -> bool:
@@ -111,7 +111,7 @@ class ConditionFacts(dict[str, Sequence[str] | None]):
     def _of_s3(self, key: str) -> Sequence[str] | None:
         request = self.request
         if request.is_early:
-            return None
+            return () if key == "s3:prefix" and request.below is not None else None
         if key == "s3:prefix":
             return (request.path or "",) if request.action.target == "listing" else ()
         if given := request.context(key):

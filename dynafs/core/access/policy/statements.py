@@ -92,7 +92,7 @@ class Statement:
         if self.is_minio and facts.request.action in CHANGING_ACLS:
             found: bool | None = self.resources(facts.user).matches(facts.request.bucket)
         elif facts.resource is None:
-            found = self.resources(facts.user).matches_below(f"{facts.request.bucket}/{facts.request.below}")
+            found = self.resources(facts.user).matches_below(f"{facts.request.bucket}/{facts.request.below or ''}")
         elif self.is_by_start:
             found = facts.resource.startswith(self.starts)
         else:
