@@ -23,6 +23,7 @@ def capacity_of(view: RingView, reports: Mapping[str, NodeReport]) -> Capacity:
     incoming = Counter(_incoming_bytes(view, reports)) + Counter(_coded_growth_bytes(view, reports))
     loaded = {node: reports[node] for node in sorted(ring.loads) if ring.loads[node] or ring.slot_loads[node]}
     writable = {node: one.status.disk.space.writable_bytes for node, one in loaded.items() if one.status.disk.space}
+    unknown = in_order(loaded.keys() - writable)
     groups = [in_order(nodes) for nodes in by_file_system(loaded)]
 
     def limit(
@@ -37,10 +38,10 @@ def capacity_of(view: RingView, reports: Mapping[str, NodeReport]) -> Capacity:
             room_bytes = max(min(writable[node] for node in nodes) - sum(incoming[node] for node in nodes), 0)
             if load := sum(loads[node] for node in nodes):
                 limits.append((room_bytes * view.partition_count * pieces // load, nodes))
-        return min(limits) if limits else (None, [])
+        # A silent node may be the one that fills up first, or share the disk of another. Only a full disk is certain.
+        return min(limits) if limits and not (unknown and min(limits)[0]) else (None, [])
 
     fits_bytes, limited_by = limit(ring.loads, 1)
-    unknown = in_order(loaded.keys() - writable)
     shared = [nodes for nodes in groups if len(nodes) > 1]
     coded = limit(ring.slot_loads, DATA_SLOTS) if ring.code else (None, [])
     room_bytes = coded[0] if ring.code else fits_bytes

@@ -141,8 +141,8 @@ class Capacity(msgspec.Struct, frozen=True):
     """How much more the cluster can store.
 
     fits_bytes: the size of the objects that fit with `n` replicas before the nodes in `limited_by` reach their hard
-        mark. It is null if no node reports its space.
-    unknown: the nodes that do not report their space, because of which less may fit.
+        mark. While some nodes are `unknown`, it is null, or 0 if another one is full.
+    unknown: the nodes that do not report their space.
     shared: the groups of nodes that share a file system.
     coded_fits_bytes, coded_limited_by: like `fits_bytes` and `limited_by`, for large objects under an erasure code.
         Without a code, they are null and empty.

@@ -207,7 +207,7 @@ def _print_space(nodes: list[MemberStatus]) -> None:
 
 def _print_capacity(found: Capacity, machines: list[MachineStatus]) -> None:
     if found.fits_bytes is not None:
-        room = f"room for {'at most' if found.unknown else 'about'} {human_size(found.fits_bytes)} more"
+        room = f"room for about {human_size(found.fits_bytes)} more"
         say(
             f"{room if found.fits_bytes else 'no room for more objects'} with {found.n} "
             f"{'replica' if found.n == 1 else 'replicas'}, limited by {short_name_list(found.limited_by)}"

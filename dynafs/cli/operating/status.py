@@ -146,12 +146,14 @@ def _facts(found: ClusterStatus) -> dict[str, list[str]]:
     if (fits_bytes := found.capacity.fits_bytes) is not None:
         coded_bytes = found.capacity.coded_fits_bytes
         large = f", or {human_size(coded_bytes)} of large objects" if coded_bytes else ""
-        facts["Room"] = [f"{'at most' if found.capacity.unknown else 'about'} {human_size(fits_bytes)} more{large}"]
+        facts["Room"] = [f"about {human_size(fits_bytes)} more{large}"]
         kind = "" if coded_bytes is None else " of large objects"
         if room_bytes := found.capacity.freed_fits_bytes:
             facts["Room"].append(f"about {human_size(room_bytes)}{kind} once the old replicas of moved data are freed")
         if room_bytes := found.capacity.reweighted_fits_bytes:
             facts["Room"].append(f"about {human_size(room_bytes)}{kind} after `dynafs ring stage weights`")
+    elif found.capacity.unknown:
+        facts["Room"] = ["unknown until all nodes answer"]
     facts["Slow"] = found.slow_nodes
     facts["Space"] = found.space
     facts["Rules"] = found.waiting_rules

@@ -36,7 +36,8 @@ def members(names):
         (3, [node(900), node(300), node(900), node(900)], 400, "b", ""),
         (3, [node(900, "x"), node(900, "x"), node(600, "y")], 450, "ab", ""),
         (3, [node(900), node(900), node(0)], 0, "c", ""),
-        (3, [node(900), DOWN, OLD], 900, "a", "bc"),
+        (3, [node(900), DOWN, OLD], None, "", "bc"),
+        (3, [node(900), node(0), DOWN], 0, "b", "c"),
         (1, [DOWN], None, "", "a"),
         (2, [node(900, stored=500), node(1000, stored=100, is_whole=False)], 600, "b", ""),
     ],
@@ -78,9 +79,10 @@ async def test_status_of_nodes_on_one_file_system(cluster, tmp_path):
     assert status.capacity.fits_bytes == pytest.approx((free - above_mark) / 3, abs=1)
     await cluster.stop("n3")
     _, out, _ = await dynafs("ring", "status", url=cluster.url())
-    _, _, _, _, down, *_, room, shared, unknown = out.splitlines()
+    _, _, _, _, down, *_, shared, unknown = out.splitlines()
     assert (down.split()[:2], down.count("?")) == (["n3", "down"], 3)
-    assert room.startswith("room for at most")
+    assert "room for" not in out
+    assert "unknown until all nodes answer" in (await dynafs("status", url=cluster.url()))[1]
     assert shared == "n1, n2 share a file system"
     assert unknown.startswith("free space is unknown for n3")
 

@@ -35,12 +35,12 @@ export function fillLevel({ node, disk_bytes: total, free_bytes: free }) {
 
 /** @param {Capacity} capacity @param {NodeStatus[]} rows */
 function summary({ fits_bytes: fits, n, limited_by: limiting, unknown, shared, coded_fits_bytes: coded, coded_limited_by: codedLimiting = [], reweighted_fits_bytes: reweighted, freed_fits_bytes: freed }, rows) {
-  const room = fits ? `Room for ${unknown.length ? "at most" : "about"} ${size(fits)} more` : "No room for more objects";
+  const room = fits ? `Room for about ${size(fits)} more` : "No room for more objects";
   const acrossRows = shared.filter((nodes) => !rows.some(({ whole }) => nodes.every((node) => whole?.nodes.includes(node))));
   const remarks = acrossRows.map((nodes) => `${nodes.join(", ")} share a file system.`);
   if (freed) remarks.push(`About ${size(freed)} will fit once the old replicas of moved data are freed.`);
   if (reweighted) remarks.push(`With weights by size, about ${size(reweighted)} would fit.`);
-  if (unknown.length) remarks.push(`Free space is unknown for ${unknown.join(", ")} (down).`);
+  if (unknown.length) remarks.push(`Free space is unknown for ${unknown.join(", ")} (down)${fits === null ? ", and so is the room for more objects" : ""}.`);
   return h(
     "div",
     {},
