@@ -6,6 +6,7 @@ import re
 import pytest
 import pytest_asyncio
 
+from tests.support.console import api, make_versioned
 from tests.support.processes import PatientCluster
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
@@ -51,3 +52,17 @@ async def test_incomplete_upload_is_in_the_bar_and_can_be_limited_and_freed(open
     await expect(page.get_by_text("Reclaimable")).to_have_count(0)
     await page.get_by_role("button", name="Reclaim now").click()
     await expect(page.locator(".notes")).to_contain_text(re.compile(r"Freed [\d.]+ .iB"))
+
+
+async def test_delete_that_keeps_a_version_is_seen_without_a_reload(open_page, expect, store):
+    page = await open_page("/healthz")
+    await make_versioned(page, "kept")
+    await store(page, "kept/file", os.urandom(1 << 20))
+    await page.clock.install()
+    await page.goto("/ui/cluster")
+    cells = page.locator(".space").get_by_role("row", name="kept").last.get_by_role("cell")
+    await expect(cells).to_have_text([re.compile("MiB"), "0 B", "0 B", "0 B"])
+    await api(page, "DELETE", "files/kept/file")
+    assert (await api(page, "GET", "space"))["buckets"][0]["versions_bytes"] == 1 << 20
+    await page.clock.fast_forward(60_000)
+    await expect(cells).to_have_text(["0 B", re.compile("MiB"), "0 B", "0 B"])

@@ -15,7 +15,7 @@ import { firstTitle, machineRows, pathOf, waitingNames } from "./machines.js";
 import { reclaimButton } from "./reclaim.js";
 import { hasRemoved, removedSection } from "./removed.js";
 import { ringPicture } from "./ring.js";
-import { spaceKey, spaceSection } from "./space.js";
+import { spaceSection, watchSpace } from "./space.js";
 
 /** @typedef {import("./ring.js").Incoming} Incoming */
 
@@ -26,24 +26,29 @@ export function showCluster({ view, signal }) {
   const body = h("div", { class: "view-body cluster" });
   fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Cluster"), change), body);
   const history = onceFor();
-  const measured = onceFor();
+  /** @type {import("./space.js").Space | null} */
+  let space = null;
+  let show = () => {};
+  const measure = watchSpace((measured) => {
+    space = measured;
+    show();
+  }, signal);
   const lastCensus = censusReader(signal);
   /** @returns {Promise<boolean>} */
   const draw = async () => {
     const [status, verdict] = await Promise.all([call("GET", "/v1/ring/status", { signal }), call("GET", "/v1/status", { signal })]);
     // What a calm cluster has nothing of is not asked for.
-    const [census, transfers, hints, rings, space] = await Promise.all([
+    const [census, transfers, hints, rings] = await Promise.all([
       lastCensus(verdict),
       status.step === "stable" ? [] : call("GET", "/v1/ring/transfers", { signal }).then(({ nodes }) => nodes),
       status.hints ? call("GET", "/v1/hints", { signal }).then((found) => found.hints) : [],
       history(status.version, () => call("GET", "/v1/ring/history", { signal })),
-      // The rest of the view is of use without it.
-      measured(spaceKey(verdict), () => call("GET", "/v1/space", { signal }).catch(() => null)),
     ]);
     const isAfterRemoval = status.step === "stable" && hasRemoved(status, rings);
     const { former_members: former = [] } = isAfterRemoval ? await call("GET", "/v1/ring/transfers", { signal }).catch(() => ({})) : {};
     const isAnswered = former.length > 0 && verdict.next_step.startsWith("run `dynafs ring transfers --wait` to learn");
-    redraw(body, health(isAnswered ? { ...verdict, next_step: "see the removed nodes below" } : verdict), removedSection(former), nodesSection(status, transfers), disksSection(verdict), moving(status, transfers), status.coding && codeSection(status.coding), copying(status), upkeep(status, verdict), spaceSection(status, space, reclaimButton(signal, draw)), hintsSection(hints), censusSection(census), historySection(rings));
+    show = () => redraw(body, health(isAnswered ? { ...verdict, next_step: "see the removed nodes below" } : verdict), removedSection(former), nodesSection(status, transfers), disksSection(verdict), moving(status, transfers), status.coding && codeSection(status.coding), copying(status), upkeep(status, verdict), spaceSection(status, space, reclaimButton(signal, measure)), hintsSection(hints), censusSection(census), historySection(rings));
+    show();
     // No event reports a change on a removed node, or the progress of an import.
     return verdict.background.length > 0 || Boolean(verdict.import_progress) || former.some((/** @type {{state: string}} */ one) => one.state !== "unknown");
   };

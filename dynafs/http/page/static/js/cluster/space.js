@@ -1,7 +1,9 @@
 /** How much more fits, and what takes the space of the data directories: a stacked bar, its parts, the buckets and the file systems. */
 
+import { call } from "../api.js";
 import { h, svg } from "../element.js";
 import { count, size } from "../format.js";
+import { pollQuietly } from "../repeat.js";
 import { capacityParts } from "./capacity.js";
 import { withCode } from "./health.js";
 
@@ -14,12 +16,25 @@ const BUCKETS_MAX = 10;
 /** The nodes' own files are all grey. @type {Record<string, number>} */
 const SERIES = { current: 0, versions: 1, uploads: 2, trash: 6, redundancy: 4, deleted: 3, dead: 5, dead_index: 5 };
 
+/** A measurement makes all nodes look at all their files, so the next one waits for this multiple of its duration. */
+const REST = 50;
+const REST_MS_MAX = 60_000;
+
 /**
- * Changes when a measurement would look different. Each makes all nodes look at all their files.
- * @param {{disks: {state: string, bytes: number}[], space?: string[]}} verdict
+ * Measure from time to time: no event tells that bytes have gone from one part to another, as with a delete that keeps a version.
+ *
+ * @param {(space: Space | null) => void} show @param {AbortSignal} signal @returns {() => Promise<void>} measures now
  */
-export function spaceKey({ disks, space = [] }) {
-  return JSON.stringify([disks.map((one) => [one.state, size(one.bytes)]), space]);
+export function watchSpace(show, signal) {
+  let dueMs = 0;
+  const measure = async () => {
+    const beganMs = performance.now();
+    // The rest of the view is of use without it.
+    show(await call("GET", "/v1/space", { signal }).catch(() => null));
+    dueMs = beganMs + Math.min(REST * (performance.now() - beganMs), REST_MS_MAX);
+  };
+  pollQuietly(async () => (performance.now() < dueMs ? undefined : measure()), signal);
+  return measure;
 }
 
 /** @param {any} status of the ring @param {Space | null} space null if it could not be measured @param {HTMLElement} reclaim the button */
