@@ -6,9 +6,10 @@ A request can present a credential in three ways, of which the first that it use
 2. A signed URL.
 3. The console's session cookie.
 
-A wrong header or signature is refused, while an invalid cookie is ignored. A request without a credential is served as
-the anonymous key, which has the rights that were granted to everyone. On a node without `http.token`, such a request
-may do everything. That node belongs to `dynafs dev`, or was started with `--insecure`.
+A wrong header or signature is refused, while an invalid cookie is ignored, unless the console counts on it. A request
+without a credential is served as the anonymous key, which has the rights that were granted to everyone. On a node
+without `http.token`, such a request may do everything. That node belongs to `dynafs dev`, or was started with
+`--insecure`.
 
 Temporary credentials have a session token in addition to an id and a secret. They are presented like a key whose secret
 is SECRET.TOKEN. Signed URLs and cookies contain no secret, so they give the key's id as ID.TOKEN instead.
@@ -33,7 +34,7 @@ from dynafs.core.access.session import ID_PREFIX, SessionKey
 from dynafs.core.access.signed_url import SIGNATURE_FIELDS, SIGNED_AT
 from dynafs.errors import DynafsError, QuorumError, RequestInvalid, SessionRefused, Unauthorized
 from dynafs.http.access.proxies import Peer, client_address
-from dynafs.http.access.session import CookieSession, mark_of, session_cookie, session_of, signing_key
+from dynafs.http.access.session import MARK_PREFIX, CookieSession, mark_of, session_cookie, session_of, signing_key
 from dynafs.http.headers.fields import Headers
 from dynafs.http.routing.parameters import query_pairs
 from dynafs.local.ports import Clock
@@ -52,6 +53,8 @@ CONSOLE_HEADER = "X-Dynafs-Console"
 PURPOSE = b"dynafs: signatures by http.token, 1"
 #: Of http.token, or of a temporary key without the session token that may follow it.
 _UNSTORED_ID = re.compile(rf"{TOKEN_ID}$|{ID_PREFIX}[A-Z2-7]{{1,32}}(?=\.|$)")
+#: What the console asks for before it has a session.
+_LOGIN_PATH = re.compile(r"/v1/session|/v1/login(?:/.*)?")
 
 
 class Caller(msgspec.Struct, frozen=True):
@@ -226,6 +229,9 @@ class Callers:
             if method not in ("GET", "HEAD") and CONSOLE_HEADER not in headers:
                 raise Unauthorized(f"a session changes nothing without the header {CONSOLE_HEADER}")
             return caller
+        if self._token and headers.get(CONSOLE_HEADER, "").startswith(MARK_PREFIX) and not _LOGIN_PATH.fullmatch(path):
+            # As the anonymous key, the user would only find that her permissions are gone.
+            raise Unauthorized("the session has ended; log in again")
         return await self.without_credential()
 
     async def log_in(self, credential: Credential | None) -> Caller:

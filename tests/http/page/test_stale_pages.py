@@ -1,10 +1,10 @@
-"""The console while its node hangs, fails or is only slow."""
+"""The console while its node hangs, fails or is only slow, and after its session has ended."""
 
 import asyncio
 
 import pytest
 
-from tests.support.console import press
+from tests.support.console import api, log_in_as, press
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
@@ -130,3 +130,44 @@ async def test_seventh_live_tab_loads_and_older_ones_wait_for_room(open_page, ex
     await expect(tabs[3].get_by_text("Paused while other tabs")).to_be_visible()
     await tabs[-1].get_by_role("link", name="Objects").click()
     await expect(tabs[3].get_by_text("Tracing n1")).to_contain_text("was interrupted")
+
+
+async def test_ended_session_leads_to_the_login_and_back(open_page, expect, store):
+    page = await open_page("/healthz", expected=("status of 401",))
+    await store(page, "ending/a.txt", "a")
+    made = await api(page, "POST", "keys", {"name": "ending", "grants": {"ending": ["read"], "ending2": ["read"]}})
+    await store(page, "ending2/a.txt", "a")
+    await log_in_as(page, made)
+    await page.goto("/ui/files/")
+    link = page.get_by_role("link", name="ending2")
+    await expect(link).to_be_visible()
+    await page.context.clear_cookies()
+    await link.click()
+    await expect(page.get_by_role("alert")).to_have_text("Your session has ended. Log in again.")
+    await page.get_by_label("Access key").fill(made["key"]["id"])
+    await page.get_by_label("Secret key").fill(made["secret"])
+    await press(page, "Log in")
+    await expect(page.get_by_role("row", name="a.txt")).to_be_visible()
+
+
+async def test_console_that_cannot_ask_for_its_session_says_why(open_page, expect):
+    page = await open_page("/healthz", expected=LOST)
+    await page.route("**/v1/session", lambda route: route.abort(), times=1)
+    await page.goto("/ui/transfers")
+    await expect(page.get_by_role("alert")).to_have_text("This node does not reply.")
+    await press(page, "Try again")
+    await expect(page.get_by_role("heading", name="Transfers", exact=True)).to_be_visible()
+
+
+async def test_names_of_nodes_get_no_capitals(open_page, expect):
+    page = await open_page("/healthz", expected=("status of 409",))
+    verdict = await api(page, "GET", "status")
+    verdict["disks"][0]["machine"] = "alpha"
+    await page.route("**/v1/status", lambda route: route.fulfill(json=verdict))
+    await page.goto("/ui/cluster")
+    await expect(page.locator(".health")).to_be_visible()
+    for said, shown in {"n4 is busy": "n4 is busy.", "alpha is busy": "alpha is busy.", "no room": "No room."}.items():
+        refusal = {"status": 409, "json": {"error": {"code": "conflict", "message": said}}}
+        await page.route("**/census/start", lambda route, _, refusal=refusal: route.fulfill(**refusal))
+        await press(page, "Count replicas now")
+        await expect(page.locator(".note").last).to_have_text(shown)

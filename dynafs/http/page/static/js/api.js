@@ -99,7 +99,7 @@ export async function send(method, path, options = {}) {
   }
   if (response.ok || response.status === 300 || response.status === 304) return response;
   const error = errorOf(response.status, await response.text(), response.headers.get("X-Request-Id") ?? "");
-  error.message = sentence(error.message);
+  error.message = sentence(error.message, Object.values(error.evidence).flat());
   if (!isRead(method) && [502, 504].includes(response.status) && error.code === "internal_error") error.message += ` ${MAY_BE_DONE}`;
   if (response.status === 401) onUnauthorized();
   throw error;
@@ -131,6 +131,9 @@ const PUBLIC_ADDRESS = ROOT ? { "X-Dynafs-Root": ROOT, "X-Forwarded-Host": locat
 export function consoleHeader() {
   return { [CONSOLE]: localStorage.getItem(MARK) ?? "mark=", ...PUBLIC_ADDRESS };
 }
+
+/** @returns {boolean} whether someone has logged in here, and not out */
+export const hadSession = () => localStorage.getItem(MARK) !== null;
 
 /** Post a login, and accept its cookie from now on. @param {string} path @param {any} json @returns {Promise<Response>} */
 export async function beginSession(path, json) {
@@ -223,9 +226,14 @@ export function errorOf(status, body, requestId = "") {
   return new ApiError(message, status, code, evidence, requestId);
 }
 
-/** @param {string} text @returns {string} */
-export function sentence(text) {
-  const first = text.charAt(0).toUpperCase() + text.slice(1);
+/** The nodes and machines that the page has heard of. @type {Set<string>} */
+export const nodeNames = new Set();
+
+/** @param {string} text @param {unknown[]} [names] more of them @returns {string} a name at its beginning stays as it is */
+export function sentence(text, names = []) {
+  const [word] = text.split(/[\s,:']/, 1);
+  const isName = /[\d_./]/.test(word) || nodeNames.has(word) || names.includes(word);
+  const first = isName ? text : text.charAt(0).toUpperCase() + text.slice(1);
   return /[.!?]$/.test(first) ? first : `${first}.`;
 }
 

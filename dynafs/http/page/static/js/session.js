@@ -2,7 +2,7 @@
 
 import { learnActions, mayDo, mayInspect, mayOperate } from "./access/allowed.js";
 import { nameOf } from "./access/grants.js";
-import { beginSession, call, endSession, whenUnauthorized } from "./api.js";
+import { beginSession, call, endSession, hadSession, whenUnauthorized } from "./api.js";
 import { fill, h } from "./element.js";
 import { learnEndpoints } from "./endpoints.js";
 import { showKeyboardHelp } from "./help.js";
@@ -25,13 +25,20 @@ const LOGOUT_FAILURE = "dynafs-logout-failure";
 export async function openSession() {
   const failure = (await finishSignOn()) || (sessionStorage.getItem(LOGOUT_FAILURE) ?? "");
   sessionStorage.removeItem(LOGOUT_FAILURE);
-  const session = await call("GET", "/v1/session");
+  const session = await call("GET", "/v1/session").catch(offerReload);
   const isAnonymous = session.needs_key && session.id === "anonymous";
-  const opened = isAnonymous ? await logIn(failure) : session;
+  const opened = isAnonymous ? await logIn(failure || (hadSession() ? "Your session has ended. Log in again." : "")) : session;
   whenUnauthorized(() => location.reload());
   learnEndpoints(opened);
   learnActions(opened);
   return opened;
+}
+
+/** Without a session there is no view that could show a failure. @param {Error} error @returns {Promise<never>} */
+function offerReload(error) {
+  const again = h("button", { class: "primary", onclick: () => location.reload() }, "Try again");
+  document.body.prepend(h("main", { class: "login-page" }, h("div", { class: "login stack" }, h("p", { class: "bad", role: "alert" }, error.message), again)));
+  return new Promise(() => {});
 }
 
 /** @param {Session} session @param {string} place @returns {boolean} whether the key may use a part of the console */
@@ -47,7 +54,7 @@ export function mayUse(session, place) {
 export async function logOut() {
   if (!(await mayLogOut())) return;
   await endSession().catch((error) => {
-    sessionStorage.setItem(LOGOUT_FAILURE, `The session was not ended, so a copy of its cookie works until it expires. ${error.message}`);
+    sessionStorage.setItem(LOGOUT_FAILURE, `The session may not have ended, and a copy of its cookie would then work until it expires. ${error.message}`);
   });
   location.reload();
 }

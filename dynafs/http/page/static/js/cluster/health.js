@@ -1,6 +1,6 @@
 /** The most important line of the console: the verdict of `dynafs status`, the worst thing first. */
 
-import { ApiError, call } from "../api.js";
+import { ApiError, call, nodeNames, sentence } from "../api.js";
 import { fill, h } from "../element.js";
 import { ago } from "../format.js";
 import { icon } from "../icons.js";
@@ -17,15 +17,15 @@ export function censusReader(signal) {
 
 /** @param {any} verdict of /v1/status @returns {HTMLElement} */
 export function health(verdict) {
-  const { summary, problems, next_step, census, disks } = verdict;
-  const names = new Set(disks.flatMap((/** @type {{machine: string, nodes: string[]}} */ one) => [one.machine, ...one.nodes]));
-  const lines = problems.map((/** @type {{text: string}} */ one) => sentence(one.text, names));
+  const { summary, problems, next_step, census } = verdict;
+  learnNames(verdict);
+  const lines = problems.map((/** @type {{text: string}} */ one) => sentence(one.text));
   if (!problems.length && census) lines.push(`The census found all replicas ${ago(census.finished_unix_ms)}.`);
-  for (const one of verdict.waiting_rules ?? []) lines.push(sentence(one, names));
-  for (const one of verdict.slow_nodes ?? []) lines.push(sentence(one, names));
+  for (const one of verdict.waiting_rules ?? []) lines.push(sentence(one));
+  for (const one of verdict.slow_nodes ?? []) lines.push(sentence(one));
   const [step, ...rest] = clauses(next_step);
-  if (step) lines.push(sentence(`Next: ${step}`, names));
-  const details = rest.length > 0 && h("details", {}, h("summary", {}, "Details"), rest.map((one) => h("p", {}, withCode(sentence(one, names)))));
+  if (step) lines.push(sentence(`Next: ${step}`));
+  const details = rest.length > 0 && h("details", {}, h("summary", {}, "Details"), rest.map((one) => h("p", {}, withCode(sentence(one)))));
   return h(
     "section",
     { class: `health ${toneOf(verdict)}`, role: "status" },
@@ -45,7 +45,8 @@ export function watchVerdict(banner) {
     if (document.hidden) return;
     try {
       const verdict = await call("GET", "/v1/status");
-      const advice = `${verdict.summary} ${sentence(`Next: ${clauses(verdict.next_step)[0]}`, new Set())}`;
+      learnNames(verdict);
+      const advice = `${verdict.summary} ${sentence(`Next: ${clauses(verdict.next_step)[0]}`)}`;
       const text = verdict.import_progress ? `dynafs is ${verdict.import_progress}. S3 starts by itself afterwards.` : verdict.problems.length ? advice : "";
       banner.hidden = !text;
       banner.className = `banner verdict ${toneOf(verdict)}`;
@@ -80,10 +81,9 @@ function toneOf({ verdict, survives, import_progress }) {
   return verdict === "warning" || verdict === "degraded" ? "attention" : "bad";
 }
 
-/** @param {string} text @param {Set<string>} names of nodes, which stay as they are @returns {string} */
-function sentence(text, names) {
-  const first = names.has(text.split(/[\s,:]/, 1)[0]) ? text.charAt(0) : text.charAt(0).toUpperCase();
-  return `${first}${text.slice(1)}${/[.!?]$/.test(text) ? "" : "."}`;
+/** @param {{disks: {machine: string, nodes: string[]}[]}} verdict */
+function learnNames({ disks }) {
+  for (const name of disks.flatMap((one) => [one.machine, ...one.nodes])) nodeNames.add(name);
 }
 
 /** @param {string} text with commands in backquotes @returns {(Node | string)[]} */
