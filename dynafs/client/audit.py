@@ -17,6 +17,7 @@ class AuditCalls(Connection):
         bucket: str = "",
         path: str = "",
         *,
+        name: str = "",
         prefix: str = "",
         key: str = "",
         operation: str = "",
@@ -31,6 +32,8 @@ class AuditCalls(Connection):
 
         Matches may be missing if the result has `warnings`.
 
+        name: instead of a bucket, a path and a prefix: an object or a folder, where `*` is any text. Unless it begins
+            with a bucket, it may lie anywhere.
         key: the id or name of an access key or a session.
         operation: names of operations, or classes such as "delete", separated by commas.
         client: an IP address or a network.
@@ -39,6 +42,7 @@ class AuditCalls(Connection):
         on_progress: called with the result so far before each further page is fetched.
         """
         query = {"bucket": bucket, "path": path, "prefix": prefix, "key": key, "operation": operation, "client": client}
+        query |= {"name": name} if name else {}
         for field, text in query.items():
             if text.encode(errors="replace").decode() != text:
                 raise RequestInvalid(field, "it is not valid UTF-8")

@@ -38,6 +38,7 @@ class AuditEntry(msgspec.Struct, omit_defaults=True):
     key_name: the name that the key had at the time.
     rule: the rule by which the store deleted something.
     parent: the user whose service account `key` is.
+    deleted_count: in responses, the number of deleted objects if `deleted` was cut to its first name.
     """
 
     time: datetime
@@ -67,6 +68,7 @@ class AuditEntry(msgspec.Struct, omit_defaults=True):
     key_name: str = ""
     rule: str = ""
     parent: str = ""
+    deleted_count: Count = 0
 
     @property
     def unix_ms(self) -> int:

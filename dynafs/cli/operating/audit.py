@@ -27,7 +27,7 @@ _OPERATION_HELP = "read, list, write, delete, other, or a name such as PutBucket
 def audit(
     connection: Connection,
     target: Annotated[
-        str | None, path_argument("A bucket, an object, or a folder with a slash at its end.", "[BUCKET[/PATH]]")
+        str | None, path_argument("A bucket, folder or object, or just a name; * is any text.", "[BUCKET[/PATH]]")
     ] = None,
     *,
     bucket: Annotated[
@@ -51,7 +51,8 @@ def audit(
     matches but the logs have gaps."""
     if target is not None and bucket:
         fail("name the bucket as an argument or with --bucket, not both", EXIT_USAGE)
-    bucket, _, path = (target or bucket).partition("/")
+    name = "" if prefix else target or ""
+    bucket, _, path = ("" if name else target or bucket).partition("/")
     if path.endswith("/"):
         prefix = path + prefix
         path = ""
@@ -61,6 +62,7 @@ def audit(
             return await client.audit(
                 bucket,
                 path,
+                name=name,
                 prefix=prefix,
                 key=key,
                 operation=",".join(operations or ()),
@@ -74,8 +76,8 @@ def audit(
 
     found = connection.talk(search)
     connection.show(found, _print_result)
-    if path and not found.matches and not connection.as_json:
-        err.warn(f"this search was for one object; for a folder, write {bucket}/{path}/", word="note")
+    if name and not found.matches and not connection.as_json:
+        err.warn("names must match in full and in case; for a part of one, write '*PART*'", word="note")
     for text in found.warnings:
         err.warn(text)
     if found.silent or (found.warnings and not found.matches):

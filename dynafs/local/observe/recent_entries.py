@@ -16,7 +16,7 @@ def shortened(entry: AuditEntry) -> AuditEntry:
     if entry.details is not None and len(msgspec.json.encode(entry.details)) > DETAILS_SIZE_BYTES_MAX:
         entry = msgspec.structs.replace(entry, details=None)
     if sum(map(len, entry.deleted)) > DETAILS_SIZE_BYTES_MAX:
-        entry = msgspec.structs.replace(entry, deleted=[])
+        entry = msgspec.structs.replace(entry, deleted=entry.deleted[:1], deleted_count=len(entry.deleted))
     return entry
 
 

@@ -35,6 +35,13 @@ class Caveats:
         """Note that a name could not be turned into ids."""
         self._warnings[f"the key {text!r} cannot be looked up; if that is a name, its id may find more"] = set()
 
+    def add_scope(self) -> None:
+        """Note that a name is looked for everywhere."""
+        if self._wanted.pattern and not self._wanted.bucket:
+            self._notes["the name begins with no current bucket, so all buckets and folders are searched for it"] = (
+                set()
+            )
+
     def add_former_members(self, rings: Iterable[Past], members: Collection[str]) -> None:
         """Note the nodes that have taken their logs with them."""
         for ring in rings:

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 from dynafs.api.operating.audit import CHANGES, EXPIRY, READS, AuditEntry
 from dynafs.api.operating.audit_search import DELETE, LIST, OTHER, READ, AuditEffect, AuditMatch
 from dynafs.config.addresses import is_within
+from dynafs.core.files.path_filter import begins_with
 from dynafs.core.wire.messages.audit import AuditFilter
 from dynafs.local.observe.recent_entries import shortened
 from dynafs.objects.auditing.effects import RESTORES, effects_of, operation_of
@@ -40,6 +41,15 @@ def overlaps(wanted: AuditFilter, first_ms: int, last_ms: int) -> bool:
     return last_ms >= (wanted.since_ms or 0) and (wanted.until_ms is None or first_ms < wanted.until_ms)
 
 
+def fits_pattern(wanted: AuditFilter, effect: AuditEffect) -> bool:
+    """Return whether an effect may concern a name that the pattern asks for. That on a folder may concern any in it."""
+    return (
+        not wanted.pattern
+        or begins_with(f"/{effect.name}/", wanted.pattern)
+        or bool(effect.is_folder and wanted.bucket)
+    )
+
+
 class Matcher:
     """Applies a filter to the lines of one node. The tests of bytes spare it decoding most of them."""
 
@@ -48,7 +58,7 @@ class Matcher:
         self._node = node
         self._keys = set(wanted.keys)
         self._name = f"{wanted.bucket}/{wanted.path or wanted.prefix}"
-        self._name_words = _words(self._name)
+        self._name_words = _words(wanted.pattern or self._name)
         self._key_words = [_words(key) for key in wanted.keys]
         self._seconds = _second(wanted.since_ms or 0), _second(wanted.until_ms or _LAST_MS)
 
@@ -90,6 +100,8 @@ class Matcher:
 
     def _has_name(self, effect: AuditEffect) -> bool:
         wanted = self.wanted
+        if not fits_pattern(wanted, effect):
+            return False
         if not wanted.bucket or (effect.is_folder and self._name.startswith(effect.name.removesuffix("/") + "/")):
             return True
         if wanted.path:

@@ -21,7 +21,7 @@ from dynafs.core.wire.messages.audit import AuditFilter, LogPosition, SearchAudi
 from dynafs.errors import DynafsError, NotFound, RemoteProtocolError
 from dynafs.objects.auditing.caveats import OUT, Caveats
 from dynafs.objects.auditing.cursor import Cursor
-from dynafs.objects.auditing.matching import logs_for
+from dynafs.objects.auditing.matching import fits_pattern, logs_for
 from dynafs.objects.auditing.own_deletes import EXPIRY_KEY, LIFECYCLE_KEY
 from dynafs.objects.auditing.scan import Scanned
 from dynafs.objects.catalog.access_keys import AccessKeys
@@ -53,6 +53,7 @@ class AuditSearch:
     async def begin(self, wanted: AuditFilter, limit: int) -> AuditPage:
         """Return the first page of a search. The filter may name at most one key."""
         caveats = Caveats(wanted)
+        caveats.add_scope()
         caveats.add_former_members(self._rings(), all_nodes(self._cluster))
         caveats.add_outsiders(self._outsiders())
         filter_warnings = [
@@ -123,9 +124,15 @@ class AuditSearch:
     async def _ask(self, node: str, request: SearchAudit) -> dict[str, Scanned]:
         answer = await self._cluster.call(node, request)
         try:
-            return msgspec.json.decode(answer.body, type=dict[str, Scanned])
+            logs = msgspec.json.decode(answer.body, type=dict[str, Scanned])
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             raise RemoteProtocolError(f"the audit entries of {node} cannot be decoded: {error}") from None
+        # A node that is yet to be upgraded ignores the pattern.
+        for scanned in logs.values():
+            for _, match in scanned.matches:
+                match.effects[:] = [one for one in match.effects if fits_pattern(request.wanted, one)]
+            scanned.matches = [(position, match) for position, match in scanned.matches if match.effects]
+        return logs
 
 
 def _merged(

@@ -1,5 +1,6 @@
 """The search of the audit logs, and their latest entries, in Activity."""
 
+import re
 from urllib.parse import quote
 
 import pytest
@@ -33,7 +34,11 @@ async def test_the_search_shows_who_deleted_an_object_and_what_it_cannot_know(op
     for text in ("DeleteObjects", "audited/dir/"):
         await expect(rows.locator("td", has_text=text)).to_be_in_viewport(ratio=0.99)
     await expect(section).to_contain_text("the logs reach back to")
-    await search("audited/dir/", "")
+    await search("audited/di", "")
+    await expect(section).to_contain_text("for a part of one, write *part*")
+    await search("*gnp.exe", "write")
+    await expect(rows).to_have_count(1)
+    await search("audited/dir", "")
     await expect(rows).to_have_count(50)
     await section.get_by_role("button", name="Search further").click()
     await expect(rows).to_have_count(52)
@@ -63,3 +68,15 @@ async def test_latest_changes_name_the_keys_that_can_be_listed(open_page, expect
     await page.unroute("**/v1/keys")
     await api(page, "DELETE", f"keys/{key}")
     await expect_key_as(key)
+
+
+async def test_latest_changes_name_what_a_delete_of_many_has_deleted(open_page, expect, store):
+    page = await open_page("/healthz")
+    long_paths = [f"{'x' * 900}{number}" for number in range(5)]
+    for paths in (["one.txt"], long_paths):
+        for path in paths:
+            await store(page, f"swept/{path}", "x")
+        await api(page, "POST", "deletes/swept", {"files": [{"path": path} for path in paths]})
+    await page.goto("/ui/activity")
+    await expect(page.locator(".changes-section")).to_contain_text("deleted swept/one.txt")
+    await expect(page.locator(".changes-section")).to_contain_text(re.compile(r"deleted swept/x+\d and 4 more"))

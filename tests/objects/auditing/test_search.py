@@ -13,6 +13,7 @@ from dynafs.client import DynafsClient
 from dynafs.config.time_limits import TimeLimits
 from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.errors import DynafsError, ServerRefused
+from dynafs.objects.auditing import matching
 from tests.support.cli.in_process import dynafs
 from tests.support.clocks import let_time_pass
 from tests.support.operating.new_nodes import newcomer
@@ -58,6 +59,48 @@ async def test_every_way_to_delete_is_found_at_any_node(make_cluster):
         while paged.cursor:
             paged = paged.followed_by(await client.audit(cursor=paged.cursor, limit=2))
     assert paged.matches == whole.matches == sorted(whole.matches, key=lambda one: one.entry.time, reverse=True)
+
+
+async def test_a_folder_a_bare_name_and_a_pattern_are_found(make_cluster):
+    cluster = make_cluster()
+    await cluster.start()
+    report, notes, top, other = "work/team/report.pdf", "work/team/[1] a.txt", "work/teams.pdf", "home/work/report.pdf"
+    async with DynafsClient(cluster.url("n2"), is_ring_aware=False) as client:
+        for name in (report, notes, top, other, "gone/a"):
+            await client.put(*name.split("/", 1), b"x")
+        await client.delete("gone", "a")
+        await client.delete_bucket("gone")
+        with pytest.raises(ServerRefused, match="takes the place of a bucket"):
+            await client.audit("work", name="report.pdf")
+    expected = {
+        "work/team": {report, notes},
+        "work/tea": set(),
+        "work": {report, notes, top},
+        "report.pdf": {report, other},
+        "team/report.pdf": {report},
+        "port.pdf": set(),
+        "work/*.pdf": {report, top},
+        "*.txt": {notes},
+        notes: {notes},
+        "gone/a": {"gone/a"},
+        "*r" * 500 + "x": set(),
+    }
+    for target, names in expected.items():
+        code, out, _ = await dynafs("audit", target, "--operation", "PutObject", "--json", url=cluster.url())
+        assert {one["name"] for match in json.loads(out)["matches"] for one in match["effects"]} == names, target
+    code, _, err = await dynafs("audit", "port.pdf", url=cluster.url())
+    text = " ".join(err.split())
+    assert (code, "all buckets and folders are searched" in text, "write '*PART*'" in text) == (0, True, True)
+
+
+async def test_a_pattern_holds_for_nodes_that_do_not_know_it(make_cluster, monkeypatch):
+    monkeypatch.setattr(matching, "fits_pattern", lambda *_: True)
+    cluster = make_cluster()
+    await cluster.start()
+    async with DynafsClient(cluster.url()) as client:
+        for path in ("a.pdf", "pdf.txt"):
+            await client.put("work", path, b"x")
+        assert effects(await client.audit(name="work/*.pdf", limit=1)) == [("PutObject", "write", "work/a.pdf")]
 
 
 async def test_a_search_that_begins_before_a_new_cluster_says_so_once(make_cluster):

@@ -13,6 +13,7 @@ class AuditFilter(msgspec.Struct, frozen=True, omit_defaults=True):
     operations: names or classes of operations, in lower case.
     client: an IP address or a network.
     until_ms: the end of the period, exclusive.
+    pattern: how /BUCKET/PATH/ must begin, with `*` for any text.
     """
 
     bucket: str = ""
@@ -23,6 +24,7 @@ class AuditFilter(msgspec.Struct, frozen=True, omit_defaults=True):
     client: str = ""
     since_ms: int | None = None
     until_ms: int | None = None
+    pattern: str = ""
 
 
 class LogPosition(msgspec.Struct, frozen=True, array_like=True):

@@ -1,5 +1,6 @@
 """Searching the audit logs."""
 
+from contextlib import suppress
 from datetime import UTC
 from typing import Annotated
 
@@ -12,8 +13,10 @@ from dynafs.api.scalars import BucketName, PastTime
 from dynafs.api.times import any_ms, past_ms
 from dynafs.config.addresses import client_network
 from dynafs.core.files.name import check_bucket
+from dynafs.core.files.path_filter import pieces
 from dynafs.core.wire.messages.audit import AuditFilter
-from dynafs.errors import RequestInvalid
+from dynafs.errors import NameInvalid, RequestInvalid
+from dynafs.http.native.missing_buckets import has_bucket
 from dynafs.http.native.queries import Cursor, Prefix
 from dynafs.http.responses import json_response
 from dynafs.http.routing.route import Call
@@ -21,11 +24,13 @@ from dynafs.services import Services
 
 TEXT_SIZE_BYTES_MAX = 1024
 OPERATIONS_MAX = 20
+_NAME_MEANING = "an object or folder, where `*` is any text; unless it begins with a bucket, it may lie anywhere"
 
 
 class AuditQuery(msgspec.Struct, frozen=True):
     """Entries must match all filters. A cursor has those of its search, and others beside it are ignored."""
 
+    name: Annotated[str, Meta(description=_NAME_MEANING)] = ""
     bucket: BucketName | None = None
     path: Annotated[str, Meta(description="one object of the bucket")] = ""
     prefix: Prefix = ""
@@ -42,6 +47,7 @@ class AuditRoutes:
     """Searches the audit logs of all nodes."""
 
     def __init__(self, services: Services) -> None:
+        self._services = services
         self._search = services.audit_search
         self._clock = services.clock
 
@@ -50,13 +56,28 @@ class AuditRoutes:
         query = call.query
         if query.cursor:
             return json_response(await self._search.resume(query.cursor, query.limit))
-        return json_response(await self._search.begin(_filter_of(query, self._clock.wall_ms()), query.limit))
+        wanted = _filter_of(query, self._clock.wall_ms())
+        if query.name:
+            wanted = await self._with_name(wanted, query.name)
+        return json_response(await self._search.begin(wanted, query.limit))
+
+    async def _with_name(self, wanted: AuditFilter, name: str) -> AuditFilter:
+        """Narrow a filter to the objects of a name, and to all that lie in folders of that name."""
+        bucket, _, path = name.partition("/")
+        pattern = f"/{name.removeprefix('/').removesuffix('/')}/"
+        with suppress(NameInvalid):
+            if await has_bucket(self._services, check_bucket(bucket)) is not False:
+                return msgspec.structs.replace(wanted, bucket=bucket, prefix=pieces(path)[0], pattern=pattern)
+        # This also finds a bucket that was deleted.
+        return msgspec.structs.replace(wanted, pattern=f"*{pattern}")
 
 
 def _filter_of(query: AuditQuery, now_ms: int) -> AuditFilter:
     """Raises RequestInvalid, NameInvalid."""
-    for field in ("path", "prefix", "key", "operation", "client"):
+    for field in ("name", "path", "prefix", "key", "operation", "client"):
         _check_text(field, getattr(query, field))
+    if query.name and (query.bucket or query.path or query.prefix):
+        raise RequestInvalid("name", "it takes the place of a bucket, a path and a prefix")
     if query.path and query.prefix:
         raise RequestInvalid("prefix", "give the path of one object or a prefix, not both")
     if (query.path or query.prefix) and query.bucket is None:

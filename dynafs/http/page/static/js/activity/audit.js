@@ -18,7 +18,7 @@ const HEADINGS = ["Time", "Key", "Client", "Operation", "Object", "Node"];
 
 /** @param {AbortSignal} leaving @returns {HTMLElement} */
 export function auditSearch(leaving) {
-  const target = textInput({ placeholder: "bucket, bucket/path or bucket/prefix*" });
+  const target = textInput({ placeholder: "bucket/folder, name or *.pdf" });
   const key = textInput({ placeholder: "id or name" });
   const client = textInput({ placeholder: "address or network" });
   const kind = select(KINDS, "");
@@ -30,18 +30,11 @@ export function auditSearch(leaving) {
     event.preventDefault();
     running.abort();
     running = new AbortController();
-    const query = { ...objectsOf(target.value), key: key.value.trim(), client: client.value.trim(), operation: kind.value, since: timeOf(since), until: timeOf(until) };
+    const query = { name: target.value.replace(/^(s3|dynafs):\/\//, "") || null, key: key.value.trim(), client: client.value.trim(), operation: kind.value, since: timeOf(since), until: timeOf(until) };
     showResults(results, query, running.signal);
   };
   const fields = [field("Object", target), field("Operation", kind), field("Key", key), field("Client", client), field("Since", since), field("Until", until)];
   return h("section", { class: "audit", "aria-label": "Audit log" }, h("h2", {}, "Search the audit log"), h("form", { onsubmit }, fields, h("button", { type: "submit" }, "Search")), results);
-}
-
-/** @param {string} text @returns {Query} */
-function objectsOf(text) {
-  const [bucket, ...rest] = text.replace(/^(s3|dynafs):\/\//, "").split("/");
-  const path = rest.join("/");
-  return { bucket: bucket.trim() || null, [/[/*]$/.test(path) ? "prefix" : "path"]: path.replace(/\*$/, "") };
 }
 
 /** @param {HTMLInputElement} input */
@@ -78,6 +71,7 @@ function showResults(results, query, signal) {
         table.hidden = !rows.childElementCount;
       }
       fill(status, summary(rows.childElementCount, Boolean(next), warnings.size > 0));
+      if (query.name && !rows.childElementCount) notes.prepend(item("Names must match in full and in case; for a part of one, write *part*."));
     } catch (error) {
       fill(status, h("span", { class: "bad" }, `The search failed. ${error instanceof Error ? error.message : error}`));
     }

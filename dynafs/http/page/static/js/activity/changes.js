@@ -13,6 +13,7 @@ const SHOWN = 15;
  * @property {string} time @property {string} request @property {string} key @property {string} address @property {string} method
  * @property {string} path @property {number} status @property {string} [error] @property {number} [suppressed]
  * @property {any} [details] @property {string} [operation] @property {string} [bucket] @property {string} [file] @property {string} [parent]
+ * @property {string[]} [deleted] @property {number} [deleted_count]
  */
 
 /** @typedef {(name: string, details: any) => string} Words from what the path names, and the body */
@@ -64,6 +65,13 @@ function restoreInWords(bucket, restore) {
   const part = version_id ? "a version of " : deleted_only ? "the deleted objects of " : "";
   const rest = `${at ? ` ${deleted_only ? "since" : "to"} ${at}` : ""}${by_key ? `, only the changes by ${by_key}` : ""}`;
   return `${dry_run ? "previewed a restore of" : "restored"} ${part}${bucket}${restore ? `/${path}` : ""}${rest}`;
+}
+
+/** @param {Entry} entry of a request that deletes many objects @returns {string} empty if it names none */
+function deletesInWords({ bucket, deleted = [], deleted_count, details }) {
+  const some = (/** @type {string} */ verb, /** @type {string[]} */ names, total = names.length) => total > 0 && `${verb} ${names[0]}${total > 1 ? ` and ${count(total - 1)} more` : ""}`;
+  const failed = Object.keys(details?.failed ?? {}).map((path) => `${bucket}/${path}`);
+  return [some(details?.purged ? "removed versions of" : "deleted", deleted, deleted_count), some("failed to delete", failed)].filter(Boolean).join(", ");
 }
 
 /** @param {any} copy @returns {string} */
@@ -138,7 +146,10 @@ function outcomeOf({ status, error }) {
 }
 
 /** @param {Entry} entry @param {Map<string, string>} names @returns {string} */
-function inWords({ method, path, details, operation, bucket, file }, names) {
+function inWords(entry, names) {
+  const { method, path, details, operation, bucket, file } = entry;
+  const deletes = operation === "DeleteObjects" && deletesInWords(entry);
+  if (deletes) return deletes;
   const text = `${method} ${path}`;
   // With the bucket in its host name, the path of an S3 request is that of an object, and may look like a route.
   for (const [pattern, words] of decoded(path) === `/${file}` ? [] : ACTIONS) {
