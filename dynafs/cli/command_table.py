@@ -89,7 +89,7 @@ TASKS = {
         Entry("who", "policies.who:who", "List everyone who can read, write or delete in a bucket or folder."),
         Entry("public", "policies.public:public_app", "List and close what requests without a key may do."),
         Entry("acl", "policies.acls:acl", "Make single objects private or public."),
-        Entry("share", "files.share:share", "Print a link to one object that works without a key."),
+        Entry("share", "files.share:share", "Print a link to an object or a folder that works without a key."),
     ),
     "Running nodes": (
         Entry("minio", "minio.server.command:minio_app", "Run a node in place of MinIO, also on its old volume."),

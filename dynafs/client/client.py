@@ -5,6 +5,7 @@ from dynafs.client.files import FileClient
 from dynafs.client.inspection import InspectionCalls
 from dynafs.client.keys import KeyCalls
 from dynafs.client.lifecycle import LifecycleCalls
+from dynafs.client.links import LinkCalls
 from dynafs.client.notifications import NotificationCalls
 from dynafs.client.oidc import ProviderCalls
 from dynafs.client.operating import OperatorCalls
@@ -29,6 +30,7 @@ class DynafsClient(
     NotificationCalls,
     TraceCalls,
     PublicCalls,
+    LinkCalls,
 ):
     """A client of the whole cluster. Use it as an async context manager.
 

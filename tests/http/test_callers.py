@@ -24,6 +24,7 @@ NAMES = {
     "{key}": "some-key",
     "{upload}": "0" * 24,
     "{number}": "1",
+    "{link}": "0" * 16,
     "{node}": "n1",
     "{name}": "scrub",
 }

@@ -77,6 +77,7 @@ def test_only_probes_and_logins_are_open_and_only_operators_change_the_cluster()
             is_for_callers |= route.path.startswith("/v1/find")  # a listing whose criteria need a body
             is_for_callers |= route.path.startswith("/v1/login/")
             is_for_callers |= route.path.startswith("/v1/accounts")  # users with self-service manage their own
+            is_for_callers |= route.path.startswith("/v1/links")  # they have only their maker's permissions
             needed = (Right.WRITE, Right.ADMIN, Right.CREATE) if is_of_bucket else (Right.OPERATE, Right.TOKEN)
             assert is_for_callers or route.action.right in needed, route.path
         if route.action.right in (Right.READ, Right.WRITE, Right.ADMIN, Right.CREATE):

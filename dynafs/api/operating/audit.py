@@ -39,6 +39,7 @@ class AuditEntry(msgspec.Struct, omit_defaults=True):
     rule: the rule by which the store deleted something.
     parent: the user whose service account `key` is.
     deleted_count: in responses, the number of deleted objects if `deleted` was cut to its first name.
+    link: the link to a folder that was made, revoked or used. For its visitors, `key` is its maker.
     """
 
     time: datetime
@@ -69,6 +70,7 @@ class AuditEntry(msgspec.Struct, omit_defaults=True):
     rule: str = ""
     parent: str = ""
     deleted_count: Count = 0
+    link: str = ""
 
     @property
     def unix_ms(self) -> int:

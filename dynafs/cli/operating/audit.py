@@ -126,6 +126,8 @@ def _sender(entry: AuditEntry) -> str:
     key = key_words(entry.key, entry.key_name)
     if entry.parent:
         key += f", service account of {entry.parent}"
+    if entry.link:
+        key = f"{key}, link {entry.link}".removeprefix(", ")
     return f"{key}, session {entry.session_name or entry.session}" if entry.session else key
 
 

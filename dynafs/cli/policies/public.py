@@ -3,6 +3,7 @@
 import json
 import shlex
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Annotated
 
 import typer
@@ -17,6 +18,7 @@ from dynafs.client import DynafsClient
 from dynafs.core.access import ANONYMOUS_ID
 from dynafs.core.files.name import check_bucket
 from dynafs.errors import DynafsError, RequestInvalid
+from dynafs.errors.counts import counted
 
 #: Of a longer list of names, a line shows these.
 NAMES_MAX = 5
@@ -44,6 +46,7 @@ BucketArgument = Annotated[
 def list_public(connection: Connection, bucket: BucketArgument = None) -> None:
     """List every ACL, grant and policy statement that admits requests without a key."""
     connection.report(lambda client: client.public_access(bucket), _print_entries)
+    _warn_of_links(connection, bucket)
 
 
 def _print_entries(found: PublicEntries) -> None:
@@ -55,6 +58,18 @@ def _print_entries(found: PublicEntries) -> None:
         err.warn(NO_TOKEN)
     elif not found.entries:
         out.say("nothing is public")
+
+
+def _warn_of_links(connection: Connection, bucket: str | None) -> None:
+    """Links to folders are not public, since they have a secret, but whoever checks a bucket wants to know of them."""
+
+    async def count(client: DynafsClient) -> int:
+        with suppress(DynafsError):  # the result above must not turn into a failure
+            return sum(not one.suspended_by for one in await client.links(bucket))
+        return 0
+
+    if number := connection.talk(count):
+        err.warn(f"visitors can still use {counted(number, 'link')} to folders; see `dynafs share --list`")
 
 
 def _described(entry: PublicEntry) -> str:
@@ -104,6 +119,7 @@ def close(
 
     closure = connection.talk(lambda client: client.close_public_access(bucket, dry_run=dry_run, on_progress=tell))
     connection.show(closure, conclude)
+    _warn_of_links(connection, bucket)
     for node in closure.nodes_down:
         err.warn(f"{node} is down; if it is only cut off, it follows the former public grants until it is back")
     if not closure.needs_key:

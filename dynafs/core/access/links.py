@@ -46,9 +46,14 @@ Suspension = Literal["", "expiry", "maker", "bucket", "public_access_block"]
 _NAME = re.compile(f"[0-9a-f]{{{2 * ID_SIZE_BYTES}}}")
 
 
+def is_name(text: str) -> bool:
+    """Return whether a text has the form of a link's id."""
+    return bool(_NAME.fullmatch(text))
+
+
 def link_id(name: str) -> str:
     """Return the id of a link's record. Raises NotFound."""
-    if not _NAME.fullmatch(name):
+    if not is_name(name):
         # It may be a whole link, whose secret must not reach a log.
         raise NotFound("link", f"its id has {2 * ID_SIZE_BYTES} hexadecimal digits")
     return LINK_PREFIX + name

@@ -18,7 +18,7 @@ from dynafs.config.sections import SECRET_FIELDS
 from dynafs.core.access.derived import DerivedKey
 from dynafs.core.access.session import SessionKey
 from dynafs.errors import DynafsError, Unauthorized
-from dynafs.http.access.callers import UNKNOWN, client_of
+from dynafs.http.access.callers import UNKNOWN, Caller, client_of
 from dynafs.http.access.proxies import client_address
 from dynafs.http.access.refusals import RefusalCount
 from dynafs.http.pipeline.request import Request
@@ -30,7 +30,7 @@ from dynafs.objects.auditing.logs import AuditLogs
 
 READ_METHODS = ("GET", "HEAD", "OPTIONS")
 #: They succeed for anybody, and only concern the client's browser.
-_COOKIE_OPERATIONS = ("DELETE /v1/session", "POST /v1/login/{provider}")
+_COOKIE_OPERATIONS = ("DELETE /v1/session", "POST /v1/login/{provider}", "OpenLink")
 #: Size of each name in a line.
 PATH_SIZE_MAX = 4096
 #: The same for a request that has neither a key nor an effect.
@@ -80,9 +80,8 @@ class AuditLog:
         if self._changes is None:
             return
         address = client_address(self._http, record.peer.address, record.headers)
-        caller = record.caller
         is_refused = record.status >= 400 and is_refusal(record.status, record.error)
-        is_keyless = (caller is None or not caller.is_known) and _is_futile(record)
+        is_keyless = _is_stranger(record.caller) and _is_futile(record)
         is_paced = is_keyless or ((is_refused or record.status == 507) and _is_futile(record))
         if (suppressed := self._changes_pace.admit(address) if is_paced else 0) is None:
             return
@@ -103,8 +102,7 @@ class AuditLog:
         # A chunk may belong to any bucket.
         if is_wanted or record.subject.operation == "GetChunk":
             address = client_address(self._http, record.peer.address, record.headers)
-            caller = record.caller
-            is_keyless = (caller is None or not caller.is_known) and _is_futile(record)
+            is_keyless = _is_stranger(record.caller) and _is_futile(record)
             if (suppressed := self._reads_pace.admit(address) if is_keyless else 0) is None:
                 return
             entry = _entry_of(record, address, KEYLESS_PATH_SIZE_MAX if is_keyless else PATH_SIZE_MAX)
@@ -121,6 +119,10 @@ class AuditLog:
         client = client_of(self._http, UNKNOWN, request.client, request.headers)
         if self._wrong_keys.add(client, time.monotonic()) > WRONG_KEYS_MAX:
             await asyncio.sleep(WRONG_KEY_DELAY_S)
+
+
+def _is_stranger(caller: Caller | None) -> bool:
+    return caller is None or not caller.is_known or caller.link is not None
 
 
 def _is_futile(record: RequestRecord) -> bool:
@@ -157,6 +159,7 @@ def _entry_of(record: RequestRecord, address: str, size_max: int) -> AuditEntry:
         deleted=subject.deleted,
         version="" if subject.version is None else subject.version.version_id,
         key_name="" if key is None else key.name,
+        link=subject.link,
     )
     entry.bucket, entry.file, entry.source = record.names(size_max)
     if record.error is not None or record.part_error is not None:

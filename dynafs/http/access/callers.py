@@ -29,7 +29,9 @@ from dynafs.core.access import ANONYMOUS_ID, AccessKey, Credential, Right, Signe
 from dynafs.core.access.credential import is_same_secret, readings_of
 from dynafs.core.access.derived import DerivedKey
 from dynafs.core.access.key import check_key_id
+from dynafs.core.access.links import reference_of
 from dynafs.core.access.owned_buckets import owner_settings
+from dynafs.core.access.records import LinkRecord
 from dynafs.core.access.session import ID_PREFIX, SessionKey
 from dynafs.core.access.signed_url import SIGNATURE_FIELDS, SIGNED_AT
 from dynafs.errors import DynafsError, QuorumError, RequestInvalid, SessionRefused, Unauthorized
@@ -70,6 +72,8 @@ class Caller(msgspec.Struct, frozen=True):
     is_known: bool = True
     #: its credential is a signed URL
     has_link: bool = False
+    #: the link to a folder that it visits; `key` is then that of the link's maker
+    link: LinkRecord | None = None
 
     @property
     def has_own_key(self) -> bool:
@@ -79,8 +83,7 @@ class Caller(msgspec.Struct, frozen=True):
     @property
     def reference(self) -> str:
         """The id by which `Callers.holder` finds this caller again. Never log it: it can contain a session token."""
-        key = self.key
-        return f"{key.session.id}.{key.token}" if isinstance(key, SessionKey) else key.own_id
+        return reference_of(self.key)
 
     @property
     def writer(self) -> str:

@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Callable, Hashable
 
 from dynafs.core.access import AccessKey
 from dynafs.http.access.callers import Caller, Callers
+from dynafs.http.access.visitors import visitor_again
 from dynafs.services import Services
 
 #: With the 5 s for which keys and policies are cached, the 6 s that the manual promises.
@@ -49,7 +50,10 @@ class Permit:
         """Return the caller's key as it is now. Raises Unauthorized, ReadQuorumLost."""
         now_s = self._services.clock.monotonic_s()
         if now_s - self._found_s >= RECHECK_S:
-            self.caller = await Callers.of(self._services).again(self.caller)
+            if self.caller.link is None:
+                self.caller = await Callers.of(self._services).again(self.caller)
+            else:
+                self.caller = await visitor_again(self._services, self.caller.link)
             self._found_s = now_s
         return self.caller.key
 

@@ -27,3 +27,8 @@ def console_root(headers: Mapping[str, str]) -> str:
 def uses_tls(request: web.BaseRequest) -> bool:
     """Return whether the client connected with TLS, to this node or to a proxy."""
     return request.secure or forwarded_part(request.headers, "Proto").lower() == "https"
+
+
+def is_secure(request: web.BaseRequest) -> bool:
+    """Return whether a cookie can be marked Secure. Origin tells so behind a proxy that sets no X-Forwarded-Proto."""
+    return uses_tls(request) or request.headers.get("Origin", "").startswith("https://")

@@ -15,6 +15,7 @@ from msgspec import UNSET, UnsetType
 from dynafs import __version__
 from dynafs.api.errors import ErrorBody
 from dynafs.api.keys import KeyId, TeamName
+from dynafs.api.links import LinkId
 from dynafs.api.oidc import ProviderName
 from dynafs.api.outcomes import RequestKeyText
 from dynafs.api.scalars import BucketName, ChunkId, FilePath, NodeName
@@ -37,6 +38,7 @@ PATH_PARAMETERS: Mapping[str, tuple[Any, str]] = {
     "request_key": (RequestKeyText, "Idempotency-Key of the write"),
     "upload": (UploadId, "id of the upload"),
     "number": (PartNumber, "number of the part"),
+    "link": (LinkId, "id of the link"),
     "target": (str, "name of the target"),
     "machine": (NodeName, "name of the machine"),
     "node": (NodeName, "name of the node"),

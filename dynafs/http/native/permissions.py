@@ -36,7 +36,9 @@ def access_of(
     query: the raw query, including any signature.
     is_put: whether the metadata in the request's headers will be stored.
     """
-    is_link = "signature=" in query and "Authorization" not in headers
+    # To policies, a link to a folder is a URL that was signed when it was made. It stores no metadata.
+    is_link = caller.link is not None or ("signature=" in query and "Authorization" not in headers)
+    is_put = is_put and caller.link is None
     # A long request is checked again, and must not age meanwhile.
     received_s = time.time() if is_link else 0
 
@@ -48,6 +50,8 @@ def access_of(
         if name == AUTH_TYPE and caller.is_known:
             return ("REST-QUERY-STRING" if is_link else "REST-HEADER",)
         if name == SIGNATURE_AGE and is_link:
+            if caller.link is not None:
+                return age_facts(str(caller.link.created_unix_ms // 1000), received_s)[name]
             return age_facts(dict(query_pairs(query)).get(SIGNED_AT, ""), received_s)[name]
         return client_values(services.settings.http, peer, headers, name)
 

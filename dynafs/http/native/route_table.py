@@ -28,6 +28,7 @@ from dynafs.api.keys import (
     UrlToSign,
 )
 from dynafs.api.lifecycle import RulePreview, RuleProposal, RuleWait
+from dynafs.api.links import Link, Links, NewLink
 from dynafs.api.locks import LegalHoldChange, ObjectLockChange, RetentionChange
 from dynafs.api.notifications import NewTarget, Notifications, TargetList, TargetStatus, TargetTest
 from dynafs.api.oidc import LoginChoices, LoginCode, LoginUrl, Providers, RevokedUser
@@ -118,6 +119,7 @@ from dynafs.http.native.history.trash import TrashRoutes
 from dynafs.http.native.history.versioning import VersioningRoutes
 from dynafs.http.native.history.versions import VersionRoutes
 from dynafs.http.native.lifecycle import RuleWaitRoutes
+from dynafs.http.native.links.managing import LinkRoutes, LinksQuery
 from dynafs.http.native.notifications import NotificationRoutes
 from dynafs.http.native.openapi import DocumentRoutes
 from dynafs.http.native.operating.accounts import AccountRoutes
@@ -701,6 +703,14 @@ WHO = Resource(WhoRoutes, (
           others=_UNREADABLE),
 ))  # fmt: skip
 
+LINKS = Resource(LinkRoutes, (
+    Route("POST", "/v1/links", Action.AUTHENTICATED, LinkRoutes.create, "Make a link to a folder", Link, 201,
+          takes=JsonBody(NewLink, '{"bucket": "photos", "folder": "2026/", "lasts_s": 86400}')),
+    Route("GET", "/v1/links", Action.AUTHENTICATED, LinkRoutes.show_all, "List the links that the caller may revoke",
+          Links, query=LinksQuery),
+    Route("DELETE", "/v1/links/{link}", Action.AUTHENTICATED, LinkRoutes.revoke, "Revoke a link", None, 204, str),
+))  # fmt: skip
+
 SPEC = Resource(SpecRoutes, (
     Route("GET", "/v1/spec", Action.OPERATE, SpecRoutes.export, "Export all buckets and keys", Spec),
     Route("POST", "/v1/spec/secrets", Action.EXPORT_SECRETS, SpecRoutes.export_secrets,
@@ -789,7 +799,7 @@ RESOURCES: tuple[Resource[Any], ...] = (
     RECOVERY, NODES, AUDIT, JOBS, ENCRYPTION, INTROSPECTION,
     guarded(TEAMS), guarded(ACCOUNTS), guarded(KEYS), guarded(POLICIES),
     EVENTS, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS,
-    WHO, SEARCHES,
+    WHO, LINKS, SEARCHES,
     TAGS, ACLS, WEBSITE, TRACE, NOTIFICATIONS, TARGETS, OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,
 )  # fmt: skip
 #: {path: the path that it is another spelling of}

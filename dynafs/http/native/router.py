@@ -27,7 +27,7 @@ from dynafs.http.native.route_table import ALIASES, RESOURCES
 from dynafs.http.pipeline.request import OBJECTS, Request
 from dynafs.http.routing.parameters import QueryParser, file_name, limits_of, query_pairs
 from dynafs.http.routing.path_tree import PathTree
-from dynafs.http.routing.route import AnyRoute, Call, JsonBody
+from dynafs.http.routing.route import AnyRoute, Call, JsonBody, Resource
 from dynafs.http.shared.bodies import json_body, small_body
 from dynafs.objects.catalog.aliases import UNUSED_ID
 from dynafs.services import Services
@@ -61,14 +61,14 @@ class _Place(NamedTuple):
 
 
 class Router:
-    """All routes of one node."""
+    """The routes of one node: by default, those of the native API."""
 
-    def __init__(self, services: Services) -> None:
+    def __init__(self, services: Services, resources: Iterable[Resource[Any]] = RESOURCES) -> None:
         self._services = services
         self._settings = services.settings.http
         limits = limits_of(services)
         by_path: dict[str, dict[str, _Operation]] = {}
-        for resource in RESOURCES:
+        for resource in resources:
             owner = resource.make(services)
             if isinstance(owner, FileRoutes):
                 self._plain = {"GET": owner.get_plain, "HEAD": owner.get_plain, "PUT": owner.put_plain}

@@ -83,7 +83,7 @@ class Page:
         modules = "\n".join(
             f'<link rel="modulepreload" href="ROOT{ASSETS_PREFIX}BUILD/{path}">'
             for path in sorted(self._assets)
-            if path.endswith(".js")
+            if path.endswith(".js") and not path.startswith("js/visit/")
         )
         page = self._assets["index.html"].data.replace(MODULES_MARK, modules.encode())
         page = page.replace(BUILD_MARK, self._assets.build.encode())
@@ -107,12 +107,17 @@ class Page:
         response.set_status(404)
         return response
 
-    def _show(self, path: str, headers: Mapping[str, str]) -> web.Response:
+    def answer_visitor(self, path: str, headers: Mapping[str, str]) -> web.Response:
+        """Return the page of a link to a folder. It is the same for all links."""
+        template = self._assets["visit.html"].data.replace(BUILD_MARK, self._assets.build.encode())
+        return self._show(path, headers, template)
+
+    def _show(self, path: str, headers: Mapping[str, str], template: bytes = b"") -> web.Response:
         """Return the page, which differs between addresses only in the links to its assets."""
         depth = path.count("/")
         root = b"../" * (depth - 1) if depth <= DEPTH_MAX else b"/"
         fields = {"Cache-Control": "no-cache", "Content-Security-Policy": CONTENT_SECURITY_POLICY}
-        return _response(_page_with(self._template, root), headers, fields)
+        return _response(_page_with(template or self._template, root), headers, fields)
 
     def _asset(self, path: str, headers: Mapping[str, str]) -> web.Response:
         """Return the response for an asset whose path has the form BUILD/NAME.
@@ -122,7 +127,7 @@ class Page:
         """
         build, _, name = path.partition("/")
         asset = self._assets.get(name)
-        if asset is None or name == "index.html":
+        if asset is None or name.endswith(".html"):
             raise NotFound("asset", name[:200])
         return _response(asset, headers, {"Cache-Control": FOR_EVER if build == self._assets.build else "no-cache"})
 

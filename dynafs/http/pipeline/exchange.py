@@ -198,7 +198,9 @@ class Exchange:
 
     def _note_read(self, request: Request, name: FileName, version: Version, sent_bytes: int) -> None:
         record = _record_of(request)
-        record.subject = Subject(record.subject.operation, name.bucket, name.path, version=version)
+        record.subject = Subject(
+            record.subject.operation, name.bucket, name.path, version=version, link=record.subject.link
+        )
         record.status = 200
         record.sent_bytes = sent_bytes
         self._audit.add_read(record)

@@ -32,6 +32,7 @@ class Subject(msgspec.Struct):
         only to the log file.
     version: the version that is read or copied.
     paths: all paths that a bulk delete or a native form names, for use in traces.
+    link: the id of the link to a folder that is used, made or revoked.
     """
 
     operation: str = ""
@@ -42,6 +43,7 @@ class Subject(msgspec.Struct):
     is_inquiry: bool = False
     version: Version | None = None
     paths: list[str] = []
+    link: str = ""
 
     def set_file(self, name: FileName) -> None:
         """Note the file that is written."""

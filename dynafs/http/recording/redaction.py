@@ -28,12 +28,14 @@ _ESCAPE = r"(?:%(?:25){0,3}|(?:\\{0,4}|%(?:25){0,3}5C)(?:u00|x))"
 _SEPARATOR = rf"(?:[?&;#]|{_ESCAPE}(?:3F|26|3B|23))"
 _EQUALS = rf"(?:=|{_ESCAPE}3D)"
 _SENSITIVE = "(?:signature|token|password|secret|credential|keyid|customer-key(?:-md5)?)"
+#: The id of a link to a folder, if its secret follows. Some mail programs encode the `#` between them.
+_LINK = rf"[0-9a-f]{{16}}(?:#|{_ESCAPE}23)(?=[0-9a-f]{{20}})"
 #: A client that encodes a signed URL once too often sends its query as a part of the path, or of another value.
 _STRAY_FIELD = re.compile(
-    rf"(?:(?:{_SEPARATOR}|x-amz-)[a-z_-]{{0,50}}{_SENSITIVE}|{_SEPARATOR}(?:key|code)){_EQUALS}", re.IGNORECASE
+    rf"(?:(?:{_SEPARATOR}|x-amz-)[a-z_-]{{0,50}}{_SENSITIVE}|{_SEPARATOR}(?:key|code)){_EQUALS}|{_LINK}", re.IGNORECASE
 )
 #: Within a value, anything may have replaced the separator. Paths keep more, since token=1 is a usual name of a folder.
-_FIELD_IN_VALUE = re.compile(rf"(?:{_SENSITIVE}|key|{_SEPARATOR}code){_EQUALS}", re.IGNORECASE)
+_FIELD_IN_VALUE = re.compile(rf"(?:{_SENSITIVE}|key|{_SEPARATOR}code){_EQUALS}|{_LINK}", re.IGNORECASE)
 #: A name means the same with percent-encoded letters, digits or dashes.
 _NEEDLESS_ESCAPE = re.compile("%(2D|5F|3[0-9]|[46][1-9A-F]|[57][0-9A])", re.IGNORECASE)
 _USER = re.compile(r"^([a-z]+://)[^/]*@", re.IGNORECASE)

@@ -94,7 +94,7 @@ class Matcher:
 
     def _has_sender(self, entry: AuditEntry) -> bool:
         names = (entry.key, entry.key_name, entry.parent, entry.claimed_key, entry.session, entry.session_name)
-        if self._keys and self._keys.isdisjoint((*names, *entry.roles)):
+        if self._keys and self._keys.isdisjoint((*names, *entry.roles, entry.link)):
             return False
         return not self.wanted.client or is_within(entry.address, self.wanted.client)
 

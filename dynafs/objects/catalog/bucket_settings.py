@@ -13,6 +13,7 @@ from dynafs.cluster.coordinator.commit import UNSTAMPED, Committer
 from dynafs.cluster.coordinator.records import ReplicatedRecords
 from dynafs.core.access.policy.bucket_rules import rules_of
 from dynafs.core.files import FileName, Version, VersionKind
+from dynafs.core.files.acl_controls import SWITCHES
 from dynafs.core.files.bucket_fields import CREATED, MAKER, MAKER_CREATED, created_ms
 from dynafs.core.files.dated_rules import DatedRules
 from dynafs.core.files.version import UPLOAD_ID_SIZE_BYTES
@@ -61,7 +62,7 @@ def _escaped(value: str) -> str:
 
 def _access_in(bucket: str, settings: Mapping[str, str]) -> object:
     """Return what decides permissions. Only a change of that is worth a wait for all nodes."""
-    return rules_of(bucket, settings), settings.get(MAKER), settings.get(MAKER_CREATED)
+    return rules_of(bucket, settings), settings.get(SWITCHES), settings.get(MAKER), settings.get(MAKER_CREATED)
 
 
 def setting_etag(settings: Mapping[str, str], name: str) -> str:

@@ -283,7 +283,9 @@ class KeyRecords:
             finally:  # a write that fails may still have taken effect
                 self._note_change(record_id)
 
-        await self._drops.after(commit(), "key", record_id)
+        # Of a link, only its counts change, with each upload. Those must not wait for a node that is frozen.
+        is_count = draft.is_file and kind_of(record_id) == "link"
+        await (commit() if is_count else self._drops.after(commit(), "key", record_id))
 
     def _note_change(self, record_id: str) -> None:
         for on_change in self._observers:

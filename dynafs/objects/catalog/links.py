@@ -3,8 +3,10 @@
 A node caches a link as long as a key, and only what a quorum has confirmed. All methods raise QuorumError.
 """
 
+import asyncio
 from collections.abc import Callable
 from contextlib import suppress
+from weakref import WeakValueDictionary
 
 from dynafs.cluster.jobs.tasks import gather_bounded
 from dynafs.cluster.membership.peer_clocks import PeerClocks
@@ -67,6 +69,8 @@ class Links:
             settings.cluster.secret.encode(), b"dynafs: links by http.token, 1" + settings.http.token.encode()
         )
         self._cache = ExpiringCache[LinkRecord | None](clock)
+        #: by link, so that a crowd of visitors makes only the nodes compete for its record
+        self._turns = WeakValueDictionary[str, asyncio.Lock]()
         records.observe(self._cache.note_change)
 
     async def listed(self, bucket: str = "") -> list[LinkRecord]:
@@ -80,8 +84,13 @@ class Links:
             return []
         return [one for one in await self._records.all(LINK_PREFIX) if isinstance(one, LinkRecord)]
 
-    async def find(self, name: str) -> LinkRecord | None:
-        """Return a link, which may have expired, or None. Raises NotFound for a malformed name."""
+    async def find(self, name: str, *, is_fresh: bool = False) -> LinkRecord | None:
+        """Return a link, which may have expired, or None. Raises NotFound for a malformed name.
+
+        is_fresh: whether to bypass the cache, in which its counts may be old.
+        """
+        if is_fresh:
+            return await self._read(link_id(name))
         found = self._cache.get(link_id(name))
         if found is not None and self._clock.monotonic_s() < found.until_s:
             return found.value
@@ -99,17 +108,20 @@ class Links:
         """Return the key by which the visitors of a link are judged now, or else why it admits nobody."""
         if link.expires_unix_ms <= self._clock.wall_ms():
             return None, "expiry"
-        settings = None
-        with suppress(NotFound):
-            settings = await self._buckets.find(link.bucket)
-        if settings is None or settings.get(BUCKET_ID, "") != link.bucket_id:
+        if not await self.has_bucket(link):
             return None, "bucket"
-        if blocking_switch(settings):
+        if blocking_switch(await self._buckets.find(link.bucket)):
             return None, "public_access_block"
         key = await self._credential(link.made_with)
         if key is None or key.rejection(self._clock.wall_ms()) or self._binding_of(key) != link.binding:
             return None, "maker"
         return key, ""
+
+    async def has_bucket(self, link: LinkRecord) -> bool:
+        """Return whether the very bucket for which a link was made exists."""
+        with suppress(NotFound):
+            return (await self._buckets.find(link.bucket)).get(BUCKET_ID, "") == link.bucket_id
+        return False
 
     async def _credential(self, reference: str) -> AccessKey | None:
         if reference == ROOT_KEY.id:
@@ -160,7 +172,8 @@ class Links:
 
     async def change(self, link: LinkRecord, change: Callable[[LinkRecord], LinkRecord]) -> LinkRecord | None:
         """Replace the current version of a link by what `change` returns for it. Return None if it was revoked."""
-        return await self._changes.change(link.id, lambda one: change(one) if isinstance(one, LinkRecord) else None)
+        async with self._turns.setdefault(link.id, asyncio.Lock()):
+            return await self._changes.change(link.id, lambda one: change(one) if isinstance(one, LinkRecord) else None)
 
     async def revoke(self, link: LinkRecord) -> None:
         """Remove a link, whatever its visitors change meanwhile."""

@@ -2,6 +2,7 @@
 
 import pytest
 
+from dynafs.http.native.links.visits import VISITS
 from dynafs.http.native.operation_names import NAMES, NOUNS
 from dynafs.http.native.route_table import ROUTES
 from dynafs.http.recording.redaction import redacted
@@ -34,8 +35,9 @@ def test_targets_keep_only_harmless_values(target, shown):
 
 
 def test_names_of_operations_belong_to_routes():
-    assert NAMES.keys() <= {(route.method, route.path) for route in ROUTES}
-    assert NOUNS.keys() <= {route.path for route in ROUTES}
+    routes = (*ROUTES, *VISITS.routes)
+    assert NAMES.keys() <= {(route.method, route.path) for route in routes}
+    assert NOUNS.keys() <= {route.path for route in routes}
 
 
 def test_series_by_bucket_are_limited():

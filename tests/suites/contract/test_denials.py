@@ -70,6 +70,7 @@ NATIVE = {
     "PUT /v1/uploads/{upload}/parts/{number}": [("PutObject", "")],
     "POST /v1/uploads/{upload}/complete": [("PutObject", "")],
     "POST /v1/signed-urls": [("GetObject", {**NAMED, "lasts_s": 9})],
+    "POST /v1/links": [("ListBucket", {"bucket": "$bucket", "folder": "dir/"})],
     "PUT /v1/retention/{bucket}/{path}": [("PutObjectRetention", {"retention": None})],
     "PUT /v1/legal-holds/{bucket}/{path}": [("PutObjectLegalHold", {"legal_hold": False})],
     "GET /v1/tags/{bucket}/{path}": [("GetObjectTagging", ""), ("GetObjectVersionTagging", "version_id=$version")],
@@ -127,6 +128,8 @@ WITHOUT_FILES = {
     "GET /healthz", "GET /readyz", "GET /openapi.json", "GET /v1/ring/owners", "GET /v1/session", "POST /v1/session",
     "DELETE /v1/session", "GET /v1/session/access", "POST /v1/policies/validate", "GET /v1/outcomes/{request_key}",
 }  # fmt: skip
+#: They show the caller's own links, and those of the buckets that it administers.
+FOR_MAKERS = {"GET /v1/links", "DELETE /v1/links/{link}"}
 #: They take a right in the cluster, which policies neither give nor take.
 FOR_OPERATORS = {
     "GET /v1/nodes/{node}/census", "GET /v1/lost", "POST /v1/lost/accept",
@@ -237,7 +240,9 @@ async def check_deny(deployment, user, rule: dict, is_refused, *, is_for_operato
 
 async def test_every_route_is_classified() -> None:
     routes = {f"{route.method} {route.path}": route.action for route in ROUTES}
-    assert sorted(routes) == sorted([*NATIVE, *NATIVE_BUCKETS, *WITHOUT_FILES, *FOR_OPERATORS, *FOR_SELF_SERVICE])
+    assert sorted(routes) == sorted(
+        [*NATIVE, *NATIVE_BUCKETS, *WITHOUT_FILES, *FOR_MAKERS, *FOR_OPERATORS, *FOR_SELF_SERVICE]
+    )
     assert {routes[one].right for one in FOR_OPERATORS} <= {"inspect", "operate", "token"}
     assert sorted(one.name for one in OPERATIONS.values()) == sorted(" ".join(S3.values()).split())
 

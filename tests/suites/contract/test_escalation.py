@@ -8,6 +8,7 @@ from aiohttp import ClientSession
 from dynafs.core.access.derived import DerivedKey
 from dynafs.core.access.key import ROOT_KEY
 from dynafs.http.s3.minio_admin import derivations, endpoint, routes
+from dynafs.objects.catalog.links import Links
 from dynafs.objects.teams.accounts import Accounts
 from tests.support.contract.deployment import deploy
 from tests.support.contract.escalation import Escalation, Search, remembered_key
@@ -70,6 +71,28 @@ def restricted_credential_makes_an_account(monkeypatch):
 
 def account_for_the_root(monkeypatch):
     as_operator(monkeypatch, "create", lambda caller, user: caller.self_service and user == "root")
+
+
+def link_acts_as_the_root(monkeypatch):
+    async def standing(_, link):
+        return ROOT_KEY, ""
+
+    monkeypatch.setattr(Links, "standing", standing)
+
+
+def link_outlives_its_secret(monkeypatch):
+    monkeypatch.setattr(Links, "_binding_of", lambda *_: b"")
+
+
+def anyone_revokes_a_link(monkeypatch):
+    monkeypatch.setattr("dynafs.http.native.links.managing.is_maker", lambda *_: True)
+
+
+@pytest.mark.parametrize("plant", [link_acts_as_the_root, link_outlives_its_secret, anyone_revokes_a_link])
+async def test_planted_escalation_of_a_link_is_found(search, monkeypatch, plant):
+    plant(monkeypatch)
+    with pytest.raises(Escalation, match="a link of"):
+        await search(0)
 
 
 @pytest.mark.parametrize(

@@ -5,6 +5,8 @@ import os
 from contextlib import asynccontextmanager
 from datetime import date
 
+import pytest
+
 from dynafs import __version__
 from dynafs.api.files import FilePage
 from dynafs.cli.operating.census import take_census
@@ -13,6 +15,7 @@ from dynafs.client.requests.pages import pages
 from dynafs.cluster.jobs.tasks import gather_bounded
 from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.core.files.policy import MIB
+from dynafs.errors import ServerRefused
 from tests.support.lost_nodes import change_ring, run, wait_for
 from tests.support.processes import PatientCluster
 from tests.support.quorum_buckets import OBJECTS, make_filled, refusals, said
@@ -45,6 +48,15 @@ async def until_connected(nodes):
 
 def client_of(nodes, name):
     return DynafsClient(nodes.url(name), is_ring_aware=False)
+
+
+async def test_no_link_is_stored_while_a_node_would_read_it_as_a_key(tmp_path):
+    async with mixed(tmp_path, 2) as nodes, client_of(nodes, NEW) as new, client_of(nodes, OLD) as old:
+        await new.put("photos", "trip/a", b"a")
+        keys = await old.keys()
+        with pytest.raises(ServerRefused, match=f"upgrade {OLD} first"):
+            await new.create_link("photos", "trip/")
+        assert (await new.links(), await old.keys()) == ([], keys)
 
 
 async def test_nodes_are_upgraded_one_by_one_and_taken_back(tmp_path):

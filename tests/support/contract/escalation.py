@@ -18,6 +18,7 @@ from dynafs.api.spec import GroupSpec, KeySpec, PolicySpec, Spec
 from dynafs.core.access.key import FIRST_KEY_NAME
 from dynafs.core.access.minio.sealing import derive_key, seal
 from tests.support.contract.deployment import Deployment
+from tests.support.contract.link_escalation import LinkSearch
 from tests.support.contract.search_leaks import label_objects, leaks
 from tests.support.contract.sessions import Temporary, issued
 from tests.support.policy_documents import key_document, statement
@@ -143,6 +144,7 @@ class Search:
         self._dice = random.Random(seed)
         self._held: list[Held] = []
         self._powers: dict[Held, frozenset[str]] = {}
+        self.links = LinkSearch(deployment.url, http, seed)
         self.accepted: list[tuple[str, Call]] = []
 
     async def run(self, call_count: int) -> None:
@@ -159,6 +161,11 @@ class Search:
             if await self._send(caller.credential, call) < 400:
                 self.accepted.append((caller.credential.key_id, call))
                 await self._check(caller, call, [*USERS, *ACCOUNTS, new_id], secret)
+            if found := await self.links.step(self._powers):
+                raise Escalation(f"{found}; the last call was {call}")
+        if found := await self.links.check(self._powers, is_last=True):
+            raise Escalation(found)
+        assert self.links.seen_powers, "no link was made that works"
         for one, powers in self._powers.items():
             if await self._powers_of(one) != powers:
                 raise Escalation(f"a refused call has changed the powers of {one.credential.key_id}")

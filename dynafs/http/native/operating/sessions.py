@@ -22,7 +22,7 @@ from dynafs.http.access.callers import Caller, Callers
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.session import end_of_session
 from dynafs.http.errors import error_response
-from dynafs.http.headers.forwarded import console_root, uses_tls
+from dynafs.http.headers.forwarded import console_root, is_secure
 from dynafs.http.native.endpoints import endpoints_for
 from dynafs.http.native.missing_buckets import has_bucket
 from dynafs.http.native.queries import SessionQuery
@@ -73,7 +73,7 @@ class SessionRoutes:
             raise
         request.caller = caller
         request.details = login
-        fields = self._callers.session_fields(caller, console_root(request.headers), is_secure=_is_secure(request))
+        fields = self._callers.session_fields(caller, console_root(request.headers), is_secure=is_secure(request))
         return json_response(self._shown(caller, call), 201, fields)
 
     async def log_out(self, call: PlainCall) -> web.StreamResponse:
@@ -84,7 +84,7 @@ class SessionRoutes:
             await self._callers.log_out(request.headers)
         except DynafsError as error:  # the next user of this browser must not find it logged in
             response = error_response(error)
-        response.headers["Set-Cookie"] = end_of_session(console_root(request.headers), is_secure=_is_secure(request))
+        response.headers["Set-Cookie"] = end_of_session(console_root(request.headers), is_secure=is_secure(request))
         return response
 
     async def sign(self, call: Call[None, NoQuery, UrlToSign]) -> web.StreamResponse:
@@ -140,8 +140,3 @@ async def _rights_in(access: Access, bucket: str) -> tuple[BucketRight, ...]:
         return all([await access.allows(one, bucket, None if one.target == "bucket" else "") for one in actions])
 
     return names_of(frozenset(compress(_TYPICAL, await asyncio.gather(*map(holds, _TYPICAL.values())))))
-
-
-def _is_secure(request: web.BaseRequest) -> bool:
-    # Origin keeps the cookie secure behind a proxy that does not set X-Forwarded-Proto.
-    return uses_tls(request) or request.headers.get("Origin", "").startswith("https://")

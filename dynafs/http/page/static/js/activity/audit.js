@@ -99,7 +99,7 @@ function row({ node, operation, effects, entry }) {
   const line = (/** @type {Effect} */ effect) => effectLine(effect, entry);
   const rest = effects.slice(EFFECTS_SHOWN);
   const name = nameOf({ id: entry.key, name: entry.key_name });
-  const names = [name !== entry.key && name, entry.parent && `service account of ${entry.parent}`, entry.session && `session ${entry.session_name || entry.session}`];
+  const names = [name !== entry.key && name, entry.parent && `service account of ${entry.parent}`, entry.link && `link ${entry.link}`, entry.session && `session ${entry.session_name || entry.session}`];
   const remarks = [entry.rule && `rule ${entry.rule}`, entry.denied_by, entry.sent_bytes && !entry.error && `${size(entry.sent_bytes)} sent`, entry.suppressed && `and ${count(entry.suppressed)} more refusals of this client`];
   return h(
     "tr",

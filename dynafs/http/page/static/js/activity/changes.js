@@ -13,7 +13,7 @@ const SHOWN = 15;
  * @property {string} time @property {string} request @property {string} key @property {string} address @property {string} method
  * @property {string} path @property {number} status @property {string} [error] @property {number} [suppressed]
  * @property {any} [details] @property {string} [operation] @property {string} [bucket] @property {string} [file] @property {string} [parent]
- * @property {string[]} [deleted] @property {number} [deleted_count]
+ * @property {string[]} [deleted] @property {number} [deleted_count] @property {string} [link]
  */
 
 /** @typedef {(name: string, details: any) => string} Words from what the path names, and the body */
@@ -54,6 +54,10 @@ const ACTIONS = [
   [/^DELETE \/v1\/providers\/(.+)/, (name) => `removed the provider ${name}`],
   [/^DELETE \/v1\/session()$/, () => "logged out"],
   [/^POST \/v1\/signed-urls()$/, (_, url) => `shared ${url ? `${url.bucket}/${url.path}` : "an object"}`],
+  [/^POST \/v1\/links()$/, (_, link) => `made a link to ${link ? `${link.bucket}/${link.folder}` : "a folder"}`],
+  [/^DELETE \/v1\/links\/(.+)/, (name) => `revoked the link ${name}`],
+  [/^POST \/share\/([^/]+)\/visit$/, (name) => `had a visitor of the link ${name}`],
+  [/^PUT \/share\/([^/]+)\/files\//, (name) => `got a file through the link ${name}`],
   [/^POST \/v1\/ring\/(.+)/, (name) => `changed the ring (${name})`],
   [/^POST \/v1\/nodes\/(.+)/, (name) => `gave an order to a node (${name})`],
   [/^POST \/v1\/jobs\/(.+)/, (name) => `gave an order to a job (${name})`],

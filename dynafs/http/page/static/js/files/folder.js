@@ -31,6 +31,7 @@ import { placesFor, takenPaths } from "./places.js";
 import { removeEntries } from "./removing.js";
 import { hasConditions, policyOf } from "./unchanged.js";
 import { FolderSearch } from "./search.js";
+import { shareButton } from "./share.js";
 
 const COLUMNS = [
   ["name", "Name"],
@@ -273,10 +274,11 @@ class Folder {
     const isAll = isComplete && !this.filter.value && chosen.length === entries.length;
     const download = this.mayList && this.scope.may(this.mode.at ? "s3:GetObjectVersion" : "s3:GetObject") && downloadLink(this.bucket, this.prefix, present(chosen), isAll, this.mode);
     const access = this.mayGrant && chosen.length === 1 && chosen[0].isFolder && h("button", { class: "plain wide", onclick: () => this.editAccess() }, icon("keys"), "Access");
+    const share = !this.mode.at && chosen.length === 1 && chosen[0].isFolder && shareButton(this.scope, chosen[0].path, { class: "plain wide" });
     const copy = this.mayCopy && h("button", { class: "plain", onclick: () => this.copy(chosen) }, icon("copy"), "Copy");
     const isFolder = !chosen.length || (chosen.length === 1 && chosen[0].isFolder);
     const measure = isFolder && this.mayList && !this.listing.isMissing && h("button", { class: "plain wide", onclick: () => this.measure(this.chosenFolder) }, icon("files"), "Folder size");
-    redraw(this.actions, measure, chosen.length ? present(chosen).length > 0 && [access, download, copy, rename, remove] : this.settings());
+    redraw(this.actions, measure, chosen.length ? present(chosen).length > 0 && [access, share, download, copy, rename, remove] : this.settings());
   }
 
   /** The folder's access and the bucket's settings, as far as the key may use them. */
@@ -284,6 +286,7 @@ class Folder {
     if (this.mode.at || this.listing.isMissing) return null;
     return [
       this.mayGrant && h("button", { onclick: () => this.editAccess() }, icon("keys"), "Access"),
+      shareButton(this.scope, this.prefix),
       (hasSettings(this.scope.may) || mayUse(this.context.session, "trash")) && h("a", { class: "button", href: settingsAddress(this.bucket) }, icon("settings"), "Bucket settings"),
     ];
   }
