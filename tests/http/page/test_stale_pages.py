@@ -119,6 +119,18 @@ async def test_page_that_cannot_be_updated_says_since_when(open_with_clock, expe
     await expect(page.locator(".health")).to_be_visible()
 
 
+async def test_folder_that_cannot_be_listed_again_says_so(open_page, expect, store):
+    page = await open_page("/healthz", expected=("status of 503",))
+    await store(page, "aging/a.txt", "a")
+    await page.goto("/ui/files/aging/")
+    await expect(page.get_by_role("row", name="a.txt")).to_be_visible()
+    await page.route("**/v1/files/aging?*", lambda route: route.fulfill(status=503))
+    await store(page, "aging/b.txt", "b")
+    await expect(page.get_by_role("alert")).to_contain_text("what is shown may be old")
+    await page.get_by_role("link", name="Transfers").click()
+    await expect(page.get_by_role("alert")).to_have_count(0)
+
+
 async def test_seventh_live_tab_loads_and_older_ones_wait_for_room(open_page, expect):
     tabs = [await open_page("/ui/activity/requests")]
     for _ in range(6):

@@ -36,9 +36,10 @@ let hasFailed = false;
 /** @returns {string} empty while the page is up to date */
 export const whyStale = () => doubts.get(HEALTH) ?? [...doubts.values()].at(0) ?? "";
 
-/** @param {unknown} source @param {string} reason empty once the source has no doubt any more */
-export function setStale(source, reason) {
-  if (reason) doubts.set(source, reason);
+/** @param {unknown} source @param {string} reason empty once the source has no doubt any more @param {AbortSignal} [view] ends the doubt */
+export function setStale(source, reason, view) {
+  if (reason && !doubts.has(source)) view?.addEventListener("abort", () => setStale(source, ""));
+  if (reason && !view?.aborted) doubts.set(source, reason);
   else doubts.delete(source);
   liveness.dispatchEvent(new Event("stale"));
 }

@@ -79,8 +79,7 @@ export function pollQuietly(action, signal) {
  */
 function oneAtATime(action, signal) {
   let updated = "";
-  const doubt = (/** @type {string} */ why) => signal.aborted || setStale(run, `${updated ? `This page is as of ${updated}` : "This page is not loaded yet"}. ${why}`);
-  signal.addEventListener("abort", () => setStale(run, ""));
+  const doubt = (/** @type {string} */ why) => setStale(run, `${updated ? `This page is as of ${updated}` : "This page is not loaded yet"}. ${why}`, signal);
   let isRunning = false;
   let isWanted = false;
   const run = async () => {

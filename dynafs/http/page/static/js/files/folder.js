@@ -9,6 +9,7 @@ import { fill, h, redraw, setTitle } from "../element.js";
 import { counted, size } from "../format.js";
 import { Grid } from "../grid.js";
 import { icon } from "../icons.js";
+import { setStale } from "../liveness.js";
 import { noteFailure } from "../notes.js";
 import { journal, refuseConflicts } from "../operations/journal.js";
 import { follow, pollQuietly } from "../repeat.js";
@@ -162,6 +163,7 @@ class Folder {
       else if (error instanceof ApiError && this.mode.at) listing.refusal = error.message;
       else {
         noteFailure(error);
+        setStale(this, "This folder could not be loaded, so what is shown may be old.", this.context.signal);
         return;
       }
       listing.isComplete = true;
@@ -172,6 +174,7 @@ class Folder {
     // A relative time like "2h" must not move on between looking and restoring.
     if (listing.at && listing.at !== this.mode.at) return go(folderAddress(this.bucket, this.prefix, { at: listing.at }), { replace: true });
     this.listing = listing;
+    setStale(this, "");
     this.draw();
     if (this.mayList && !listing.isMissing) this.versioningLoad ??= this.loadVersioning();
   }
