@@ -5,6 +5,9 @@ Each node counts how long it has missed each member. The first one that is up as
 with those that are out. If two nodes believe that they are the first, no harm is done: each state is agreed on only
 once. While every member is in and up, the job does not run.
 
+A ring change waits for a joining node, and no rebuild can begin meanwhile. So it is cancelled when that node has been
+missing for as long as it takes until a member's data is rebuilt.
+
 A founder that the cluster has never met is left alone: it may have all the data, while the others run on empty disks.
 """
 
@@ -65,6 +68,9 @@ class AbsenceKeeper:
         self._pause_s = min(PAUSE_S_MAX, settings.out_after_s / 10)
         #: {required member that is not up, or this node if its disk is gone: since when, by the monotonic clock}
         self._missed_s: dict[str, float] = {}
+        #: {joining node that is not up or is out: since when, by the monotonic clock}
+        self._awaited_s: dict[str, float] = {}
+        self._join_patience_s = settings.out_after_s + settings.rebuild_after_s
         self._unmet: tuple[str, ...] = ()
         self._outages = Outages(cluster, clock)
         self.job = jobs.add("absences", self._work, None)
@@ -87,6 +93,8 @@ class AbsenceKeeper:
         now_s = self._clock.monotonic_s()
         before = self._missed_s
         self._missed_s = {node: before.get(node, now_s) for node in missed if node not in self._cluster.view.out}
+        awaited = [node for node in self._cluster.view.state.joiners if not self._cluster.is_up(node)]
+        self._awaited_s = {node: self._awaited_s.get(node, now_s) for node in awaited}
         if self._missed_s.keys() - before.keys():
             self.job.run_soon(self._pause_s)
 
@@ -182,11 +190,24 @@ class AbsenceKeeper:
         if self._disk.progress.failure:
             if cluster.me in due:
                 await self._report_failure([node for node in peers if node != cluster.me])
+        elif self.is_on and (overdue := self._overdue_joiners(is_first=peers[:1] == [cluster.me])):
+            await self._consensus.propose(view.state.cancelled())
+            log.warning("ring.join_given_up", nodes=overdue)
         elif peers[:1] == [cluster.me]:
             due = [node for node in due if not why_needed(view.state, node, self._quorum.needed_at)]
             if self.is_on and due:
                 await self._put_out_if_agreed(await self._without_unmet(due), job)
             await self._rebuilds.step(is_on=self.is_on)
+
+    def _overdue_joiners(self, *, is_first: bool) -> list[str]:
+        """Return the joining nodes that the ring change has waited for long enough.
+
+        Any node acts on one that a majority has put out, since the first may run a release that cancels nothing.
+        """
+        view = self._cluster.view
+        now_s = self._clock.monotonic_s()
+        overdue = [one for one in view.state.joiners if now_s - self._awaited_s.get(one, now_s) > self._join_patience_s]
+        return [node for node in overdue if is_first or node in view.out]
 
     async def _without_unmet(self, nodes: list[str]) -> list[str]:
         """Return those of these members that the cluster has met, or that an operator is removing."""

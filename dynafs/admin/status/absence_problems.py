@@ -49,7 +49,8 @@ def absence_problems(survey: Survey, rules: HealingRules) -> Iterator[Problem]:
         else:
             action = f"{TURN_ON}, or `dynafs ring out {able[0]}`"
             yield Problem("warning", f"{text}, since self-healing is off; to go on without, {action}", action)
-    if (unhealed := in_order(view.out - view.vacated)) and (problem := _rebuild_problem(survey, unhealed, rules)):
+    unhealed = in_order(view.out.difference(view.vacated, state.joiners))
+    if unhealed and (problem := _rebuild_problem(survey, unhealed, rules)):
         yield problem
     if is_healing_change(state) and (back := sorted(set(state.ring.vacated) - set(view.ring.vacated))):
         yield Problem("warning", f"data is moving back to {name_list(back)}: `dynafs ring transfers` shows how far")

@@ -78,6 +78,8 @@ def needs_recovery(survey: Survey) -> bool:
 def removal_of(survey: Survey, node: str) -> str:
     """Return the commands that the ring accepts for giving up a dead member, empty if it is being removed."""
     state = survey.view.state
+    if node in state.joiners and has_voting_majority(state, survey.reports):
+        return "run `dynafs ring cancel`"
     is_stuck = needs_recovery(survey) or not has_voting_majority(state, survey.reports)
     if is_stuck and survey.quorums:
         return recover_without(state, survey.serving, survey.quorums)
@@ -90,7 +92,7 @@ def way_out(survey: Survey, node: str) -> str:
     if survey.quorums is None or node in view.vacated or node in survey.shut_out or view.state.keys.is_expelled(node):
         return ""
     removal = removal_of(survey, node)
-    if not view.is_stable and not needs_recovery(survey):
+    if not view.is_stable and not needs_recovery(survey) and node not in view.state.joiners:
         can_end = view.state.step is Step.SWITCHED or node not in view.ring.zones or node in view.ring.vacated
         removal = WAIT_FOR_RING if can_end else f"run `dynafs ring cancel`, then {removal}"
     return f"; if it is permanently gone, {removal}"

@@ -34,6 +34,7 @@ def ring_problems(survey: Survey, *, has_quorum: bool, clock_skew_ms_max: int) -
     found = [] if has_quorum else [_outage(view, reports)]
     found += _decision_problems(survey, has_quorum=has_quorum)
     found += _starts(survey)
+    found += _waits_for_joiners(survey)
     stopped = list(bucket_problems(survey))
     found += _absences(survey, has_quorum=has_quorum, stops_buckets=bool(stopped))
     found += stopped
@@ -239,6 +240,13 @@ def _drained(view: RingView, answering: Mapping[str, NodeReport]) -> Iterator[Pr
         command = f"`dynafs node resume {node}`"
         text = f"{node} is being drained; {command} puts it back into service"
         yield Problem("warning", text, f"finish the maintenance of {node}, or run {command}")
+
+
+def _waits_for_joiners(survey: Survey) -> Iterator[Problem]:
+    starting = {node for nodes in survey.starting.values() for node in nodes}
+    if down := name_list(one for one in survey.view.state.joiners if one in survey.silent and one not in starting):
+        action = f"bring back {down}, or take the change back with `dynafs ring cancel`"
+        yield Problem("degraded", f"the ring change waits for {down}, whose join is not complete: {action}", action)
 
 
 def _waits_for_room(view: RingView, answering: Mapping[str, NodeReport]) -> Iterator[Problem]:

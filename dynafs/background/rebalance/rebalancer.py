@@ -83,10 +83,25 @@ class Rebalancer:
         """Run now: this node does not vote until the job has recovered the ring state and renewed it."""
         self.job.run_soon()
 
-    def serve(self, request: ReadPulled) -> Answer[Pulled]:
+    def serve(self, request: ReadPulled) -> Answer[Pulled] | Awaitable[Answer[Pulled]]:
         """Return the partitions that this node has pulled for an epoch."""
+        view = self._cluster.view
         done = self._puller.done(request.epoch, request.needed)
-        return Answer(Pulled(), packed(done, self._cluster.view.partition_count))
+        if done and view.state.joiners and not SAFE_DEFAULTS.is_enabled(view.state):
+            return self._serve_after_joiners(view, request, done)
+        return Answer(Pulled(), packed(done, view.partition_count))
+
+    async def _serve_after_joiners(self, view: RingView, request: ReadPulled, done: list[int]) -> Answer[Pulled]:
+        """Leave out the partitions that this node keeps and a joining one still lacks.
+
+        Until the upgrade is finished, the change may be driven by a node that waits only for those that are up.
+        """
+        state = view.state
+        kept = set(done).difference(state.gains(self._cluster.me))
+        asked = await self._cluster.ask_all(list(filter(self._cluster.is_up, state.joiners)) if kept else [], request)
+        pulled = {node: unpacked(bytes(answer.body)) for node, answer in asked.replies.items()}
+        lacking = {one for node in state.joiners for one in set(state.pulls(node)).difference(pulled.get(node, ()))}
+        return Answer(Pulled(), packed(set(done) - (kept & lacking), view.partition_count))
 
     async def _work(self, job: Job) -> None:
         """Learn the current ring state from peers, and do what it requires of this node."""
@@ -182,12 +197,13 @@ class Rebalancer:
     async def _is_pulled(self, view: RingView, r_min: int, needed: list[int]) -> bool:
         """Return whether enough was pulled to switch the ring, and every new owner that is up has pulled all it can.
 
-        Less would be enough, but the rest would then have to come from nodes that are no owners any more.
+        Less would be enough, but the rest would then have to come from nodes that are no owners any more. A joining
+        node counts even if it is down: the old owners would give up good replicas for one that may never return.
         """
         pulled = await self._pulled(view, needed)
         done = {(partition, node) for node, partitions in pulled.items() for partition in partitions}
-        up = [node for node in view.nodes if self._cluster.is_up(node)]
-        have_all_finished = all(len(pulled.get(node, ())) >= len(view.state.pulls(node)) for node in up)
+        awaited = {*filter(self._cluster.is_up, view.nodes), *view.state.joiners}
+        have_all_finished = all(len(pulled.get(node, ())) >= len(view.state.pulls(node)) for node in awaited)
         return have_all_finished and view.state.is_pulled(done, r_min)
 
     async def progress(self, view: RingView) -> dict[str, list[int]]:

@@ -192,6 +192,16 @@ class RingState:
         return [node for node, absence in self.away.items() if not absence.returning_at]
 
     @property
+    def can_cancel(self) -> bool:
+        """Whether a transition is under way that can still be `cancelled`."""
+        return self.step is Step.MOVING and not self.is_recovery
+
+    @property
+    def joiners(self) -> list[str]:
+        """The nodes that join in a transition which can be cancelled. The switch waits for them, up or not."""
+        return [node for node in self.newest.zones if node not in self.ring.zones] if self.can_cancel else []
+
+    @property
     def reading_ring(self) -> Ring:
         """The ring whose owners serve reads."""
         return self.newest if self.step is Step.SWITCHED else self.ring
@@ -380,15 +390,15 @@ class RingState:
 
         Raises RingError.
         """
+        if self.can_cancel:
+            return self._ended_at(self.ring)
         if self.is_recovery:
             raise RingError("a recovery cannot be cancelled: the lost members are expelled")
-        if self.step is not Step.MOVING:
-            raise RingError(
-                "no ring change is under way"
-                if self.step is Step.STABLE
-                else "reads already use the new ring, so it cannot be cancelled; stage the opposite changes instead"
-            )
-        return self._ended_at(self.ring)
+        raise RingError(
+            "no ring change is under way"
+            if self.step is Step.STABLE
+            else "reads already use the new ring, so it cannot be cancelled; stage the opposite changes instead"
+        )
 
     def advanced(self) -> RingState:
         """Return the state after the next step. Raises RingError if no transition is under way."""

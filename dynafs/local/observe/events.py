@@ -145,6 +145,7 @@ CATALOGUE = {
     "ring.merged": "a peer's ring state did not descend from this node's, nor the reverse; the two were merged",
     "ring.split": "a peer's ring state cannot be merged with this node's; nothing is served until `dynafs ring choose`",
     "ring.chosen": "an operator has ended a split of the ring with the placement of one `side`",
+    "ring.join_given_up": "a ring change has been cancelled, because the joining `nodes` stayed down",
     "ring.healing": "a ring change has begun that rebuilds the data of the `vacated` members, or moves data back",
     "ring.remembered": "a node that lost its disk has recovered the state of the ring",
     "secret.replaced": "all members have the new cluster secret; the former one can be removed from the settings",

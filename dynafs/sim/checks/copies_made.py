@@ -1,5 +1,5 @@
-"""The checker of a raised number of copies. It looks at the disks when reads switch to the new ring, because repair
-would soon make the copies that the change left out."""
+"""The checker of a raised number of copies, and of joins. It looks at the disks when reads switch to the new ring,
+because repair would soon make the copies that the change left out."""
 
 from typing import ClassVar
 
@@ -12,7 +12,7 @@ from dynafs.sim.errors import PromiseBroken
 class CopiesMade:
     """What all old owners had before N was raised is on a majority of the new ones: every kind of record, and chunks.
 
-    Holds only while no fault destroys durable data.
+    A node that joins has all of its part. Holds only while no fault destroys durable data.
     """
 
     name: ClassVar[str] = "copies"
@@ -28,10 +28,14 @@ class CopiesMade:
         """Compare the disks with those under the last stable ring. Raises PromiseBroken."""
         state = self._world.ring_state
         nodes = self._world.nodes
-        if state.reading_ring.n > self._ring.n:
+        ring = state.reading_ring
+        # After a further change, a node that has joined may own more than it had to pull.
+        is_next = ring.epoch == self._ring.epoch + 1
+        joiners = ring.zones.keys() - self._ring.zones.keys() if is_next else set()
+        if ring.n > self._ring.n or joiners:
             for key, data in sorted({row for records in self._records.values() for row in records.items()}):
-                self._check_record(key, data, state.reading_ring)
-            self._ring = state.reading_ring
+                self._check_record(key, data, ring, joiners)
+            self._ring = ring
             self._records = {}
         # The nodes with the newest state may all be down.
         if state.next_ring is None and state.ring.epoch >= self._ring.epoch and len(self._world.running) == len(nodes):
@@ -39,7 +43,7 @@ class CopiesMade:
             self._records = {name: dict(node.platter.index.tables["records"]) for name, node in nodes.items()}
             self._chunks = {name: set(node.platter.index.tables["chunks"]) for name, node in nodes.items()}
 
-    def _check_record(self, key: bytes, data: bytes, ring: Ring) -> None:
+    def _check_record(self, key: bytes, data: bytes, ring: Ring, joiners: set[str]) -> None:
         place = file_hash(key)
         files = decode_record(data).files
         if not files or any(self._records[node].get(key) != data for node in _owners(self._ring, place)):
@@ -47,14 +51,18 @@ class CopiesMade:
         now = {node.platter.index.tables["records"].get(key) for node in self._world.nodes.values()}
         if now - {None} != {data}:
             return  # replaced since
-        self._check_held("records", key, _owners(ring, place))
+        self._check_held("records", key, ring, place, joiners)
+        if ring.holders and ring.n == self._ring.n:
+            return  # its chunks may have become fragments since
         for chunk_id in [one for version in files if version.manifest for one in version.manifest.listed()]:
             if all(chunk_id in self._chunks[node] for node in _owners(self._ring, chunk_id)):
-                self._check_held("chunks", chunk_id, _owners(ring, chunk_id))
+                self._check_held("chunks", chunk_id, ring, chunk_id, joiners)
 
-    def _check_held(self, table: str, key: bytes, owners: tuple[str, ...]) -> None:
+    def _check_held(self, table: str, key: bytes, ring: Ring, place: bytes, joiners: set[str]) -> None:
+        owners = _owners(ring, place)
         holders = [node for node in owners if key in self._world.nodes[node].platter.index.tables[table]]
-        if 2 * len(holders) <= len(owners):
+        is_minority = ring.n > self._ring.n and 2 * len(holders) <= len(owners)
+        if is_minority or joiners.intersection(owners).difference(holders):
             raise PromiseBroken(self.name, f"of {owners}, only {holders} have {key!r} in their {table}")
 
 

@@ -4,6 +4,8 @@ from collections.abc import Callable, Sequence
 from types import SimpleNamespace
 from typing import Any
 
+from dynafs.admin.self_healing.absences import AbsenceKeeper
+from dynafs.background.rebalance.partition_pull import packed
 from dynafs.background.rebalance.promise_settlement import PromiseSettlement
 from dynafs.background.rebalance.rebalancer import Rebalancer
 from dynafs.background.rejoin.former_records import FormerRecords
@@ -21,6 +23,8 @@ from dynafs.core.ring.placement import _Layout
 from dynafs.core.ring.transition import RingState
 from dynafs.core.ring.view import RingView
 from dynafs.core.ring.votes import is_majority
+from dynafs.core.wire.messages.ring import Pulled
+from dynafs.local.ports import Answer
 
 
 def _read_early(self: RingView, hash_bytes: bytes) -> tuple[str, ...]:
@@ -36,6 +40,11 @@ def _write_to_the_new_only(self: RingView, hash_bytes: bytes) -> tuple[tuple[str
 async def _switch_early(self: Rebalancer, view: RingView, r_min: int, needed: int) -> bool:
     """Switch the ring before the pull is done."""
     return True
+
+
+async def _report_all_pulled(self: Rebalancer, view, request, done):
+    """Leave it to the driver of a change to wait for joining nodes."""
+    return Answer(Pulled(), packed(done, view.partition_count))
 
 
 def _accept_any_version(self: Fence, ring_version: int) -> None:
@@ -152,6 +161,9 @@ RING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "new-owners-read-early": [(RingView, "readers", _read_early), (RingView, "writers", _write_to_the_new_only)],
     "old-owners-not-written": [(RingView, "writers", _write_to_the_new_only)],
     "switched-before-pulled": [(Rebalancer, "_is_pulled", _switch_early)],
+    "dead-joiner-not-awaited": [(RingState, "joiners", property(lambda _: []))],
+    "dead-joiner-awaited-for-ever": [(AbsenceKeeper, "_overdue_joiners", lambda *_, **__: [])],
+    "older-driver-not-held": [(Rebalancer, "_serve_after_joiners", _report_all_pulled)],
     "old-version-accepted": [(Fence, "check", _accept_any_version)],
     "promises-not-settled": [(PromiseSettlement, "settle", _settle_nothing)],
     "promises-of-old-owners": [(Decider, "_prepare", _prepare_by_readers)],

@@ -16,7 +16,7 @@ from dynafs.cluster.jobs.tasks import gather_bounded
 from dynafs.core.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.core.files.policy import MIB
 from dynafs.errors import ServerRefused
-from tests.support.lost_nodes import change_ring, run, wait_for
+from tests.support.lost_nodes import add_nodes, change_ring, request, run, wait_for
 from tests.support.processes import PatientCluster
 from tests.support.quorum_buckets import OBJECTS, make_filled, refusals, said
 from tests.support.releases import RELEASES, release
@@ -211,3 +211,20 @@ async def test_large_bodies_cross_sealed_connections(tmp_path):
             async with client_of(nodes, writer) as client:
                 await client.put("demo", writer, body, w=2)
             await read_back(nodes, {writer: body}, reader)
+
+
+async def test_old_node_that_drives_a_join_does_not_end_it_without_the_dead_joiner(tmp_path):
+    nodes = PatientCluster(tmp_path / "cluster", healing={"out_after_s": 2.0, "rebuild_after_s": 2.0})
+    try:
+        await nodes.launch("n1", source=release(RELEASES[-1], tmp_path))
+        await nodes.launch("n2", "n3")
+        await nodes.wait_ready()
+        await add_nodes(nodes, "n4")
+        await run(nodes, "ring healing on", "n2")
+        await request(nodes, "n4", "/v1/jobs/ring/pause", "POST")
+        await run(nodes, "ring stage join n4")
+        await run(nodes, "ring commit --yes")
+        await nodes.kill("n4")
+        assert "the last change was cancelled" in await run(nodes, "ring transfers --wait --keep-disks", "n2")
+    finally:
+        await nodes.stop()
