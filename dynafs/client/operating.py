@@ -259,17 +259,19 @@ class OperatorCalls(Connection):
         """Drain, resume or restart a node.
 
         for_restart: announce that the drained node will return within a minute, with its data.
-        query: further query parameters.
+        query: further query parameters, such as force="true" to restart even if requests fail meanwhile.
         """
         path = f"/v1/nodes/{quoted(node, 'node')}/{quoted(action, 'action')}"
         if for_restart:
             query["for_restart"] = for_restart if isinstance(for_restart, str) else "true"
         return await self.json("POST", path, NodeAction, query=query, statuses=(202,))
 
-    async def act_on_machine(self, machine: str, action: str, *, for_restart: bool = False) -> MachineAction:
+    async def act_on_machine(
+        self, machine: str, action: str, *, for_restart: bool = False, **query: str
+    ) -> MachineAction:
         """Drain, resume or restart all nodes of a machine that are up; see `act_on_node`."""
         path = f"/v1/machines/{quoted(machine, 'machine')}/{quoted(action, 'action')}"
-        query = {"for_restart": "true"} if for_restart else {}
+        query |= {"for_restart": "true"} if for_restart else {}
         return await self.json("POST", path, MachineAction, query=query, statuses=(202,))
 
     async def check_restart(self, node: str) -> RestartCheck:

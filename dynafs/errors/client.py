@@ -96,10 +96,10 @@ class LockHeld(DynafsError):
 
 
 class RestartRefused(DynafsError):
-    """The checks before a rolling restart found problems, so no node was stopped."""
+    """The checks before a restart found problems, so no node was stopped."""
 
     code = "restart_refused"
 
     def __init__(self, problems: Sequence[str]) -> None:
-        super().__init__("the rolling restart is not safe; no node was stopped", problems=list(problems))
+        super().__init__("the restart is not safe; no node was stopped", problems=list(problems))
         self.problems = list(problems)

@@ -232,7 +232,7 @@ async def test_restart_runs_no_code_of_the_working_directory_and_all_files_are_p
             async with session.get(f"http://127.0.0.1:{port + SITE_PORT_OFFSET}") as response:
                 assert "No website" in await response.text()
             before = await _started(session, port)
-            async with session.post(f"http://127.0.0.1:{port}/v1/nodes/n1/restart") as response:
+            async with session.post(f"http://127.0.0.1:{port}/v1/nodes/n1/restart?force=true") as response:
                 assert response.status == 202
             while await _started(session, port) in (0, before):
                 await asyncio.sleep(0.05)

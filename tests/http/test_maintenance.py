@@ -2,9 +2,11 @@
 
 import asyncio
 
+import pytest
 from aiohttp import ClientSession
 
 from tests.support.local_cluster import LocalCluster
+from tests.support.lost_nodes import run
 from tests.support.operating.new_nodes import newcomer
 from tests.support.waiting import until, until_equal
 
@@ -77,6 +79,41 @@ async def test_node_that_is_needed_is_not_drained(cluster: LocalCluster, session
     assert await readiness(session, cluster, "n3") == "ready"
     assert (await act(session, cluster, "nodes/n2/resume"))[0] == 202
     assert (await act(session, cluster, "nodes/n3/drain"))[0] == 202
+
+
+async def test_node_that_is_about_to_restart_is_not_counted_on(cluster: LocalCluster, session: ClientSession) -> None:
+    """A restart that cannot be carried out leaves the node in service."""
+    for name in cluster.names:
+        await wait_ready(cluster, name)
+    assert (await act(session, cluster, "nodes/n2/restart"))[0] == 503
+    assert await readiness(session, cluster, "n2") == "ready"
+    for node in cluster.nodes.values():
+        node.status.restart = lambda: None
+    assert (await act(session, cluster, "nodes/n2/restart"))[0] == 202
+    status, reply = await act(session, cluster, "nodes/n3/restart")
+    assert (status, "n2 is being drained" in reply["error"]["message"]) == (409, True)
+    assert (await act(session, cluster, "nodes/n3/restart?force=true"))[0] == 202
+
+
+@pytest.mark.parametrize(
+    ("count", "options", "is_refused"),
+    [
+        (3, "--w 3", True),
+        (3, "--available --w 3", True),
+        (4, "--available --w 3", False),
+        (4, "--available --r 3", True),
+    ],
+)
+async def test_restart_is_refused_if_it_would_stop_a_bucket(make_cluster, session, count, options, is_refused) -> None:
+    cluster = make_cluster(count=count)
+    await cluster.start()
+    for name in cluster.names:
+        await wait_ready(cluster, name)
+    await run(cluster, f"mb special {options}")
+    status, reply = await act(session, cluster, "nodes/n2/restart")
+    assert (status == 409, "bucket special" in reply["error"]["message"]) == (is_refused, is_refused)
+    await cluster.stop("n2")
+    assert ("bucket special" in await run(cluster, "status", code=2 if is_refused else 1)) == is_refused
 
 
 async def test_orders_that_cannot_be_followed_say_so(cluster: LocalCluster, session: ClientSession) -> None:

@@ -52,7 +52,7 @@ async def test_node_reports_start_restart_and_stop_and_survives_sighup(supervise
         hangups = tasks.create_task(hang_up_repeatedly(cluster.processes["n1"]))
         await until("READY=1")
         async with DynafsClient(cluster.url("n1")) as client:
-            await client.act_on_node("n1", "restart")
+            await client.act_on_node("n1", "restart", force="true")
         lines = await until("READY=1")
         assert ("RELOADING=1" in lines, "STOPPING=1" in lines) == (True, False)
         assert (await session.get(f"{cluster.url('n1')}/healthz")).status == 200

@@ -1,12 +1,13 @@
 """Draining: takes a node out of service without client-visible errors.
 
 Any node can carry out this order for any other. It first checks that the remaining nodes can serve all reads and
-writes. A draining node still answers requests, but reports that it is not ready, and its peers read from it last.
+writes, and so does a restart. A draining node still answers requests, but reports that it is not ready, and its peers
+read from it last.
 """
 
 import asyncio
-from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 
 from dynafs.admin.replicas.copies import CopyInspector
@@ -26,6 +27,7 @@ from dynafs.core.ring.plan import Plan
 from dynafs.core.ring.ring import Ring
 from dynafs.core.ring.safety import count_short, reason_of
 from dynafs.core.ring.transition import Step
+from dynafs.core.wire.features import SAFE_DEFAULTS
 from dynafs.core.wire.messages.message import Stored
 from dynafs.core.wire.messages.operations import LimitJob, RestartNode, SetDraining
 from dynafs.errors import DynafsError, NotFound, NotSafe, RequestInvalid
@@ -41,6 +43,7 @@ CHECK_PAUSE_S = 0.05
 #: Pause before a restart, so that the reply to the order can still be sent.
 RESTART_PAUSE_S = 0.2
 CANNOT_RESTART = "this node was not started by `dynafs serve`; restart its host"
+IF_FORCED = "force the restart (--force, or force=true in the API) to accept that requests fail meanwhile"
 
 
 class Maintenance:
@@ -106,12 +109,12 @@ class Maintenance:
 
     async def drain_machine(self, machine: str, *, for_restart: bool) -> list[str]:
         """Drain all nodes of a machine that are up, or none; return them. Raises like `drain`."""
-        nodes = self._running_on(machine)
+        nodes = self.running_on(machine)
         await self._drain(machine, nodes_of(self._cluster, machine), nodes, for_restart=for_restart)
         return nodes
 
     async def _drain(self, name: str, nodes: Sequence[str], ordered: Sequence[str], *, for_restart: bool) -> None:
-        """Drain nodes if that is safe, and undo the new drains on an error.
+        """Drain nodes if that is safe.
 
         nodes: the nodes that the others must do without.
         ordered: those of them that are told to drain.
@@ -126,23 +129,32 @@ class Maintenance:
         if lacking := await self._hint_targets(nodes):
             reasons.append(f"{name_list(lacking)} lack writes that other nodes store hints for (dynafs hints wait)")
         self._raise(what, reasons)
+        async with self._draining(what, name, nodes, ordered, reports):
+            pass
+
+    @asynccontextmanager
+    async def _draining(
+        self, what: str, name: str, nodes: Sequence[str], ordered: Sequence[str], reports: Mapping[str, NodeReport]
+    ) -> AsyncIterator[None]:
+        """Drain nodes that have passed the check, and undo the new drains on an error, also one in the block."""
         fresh = [node for node in ordered if node not in reports or not reports[node].status.is_draining]
         try:
             for node in ordered:
                 await self._cluster.call(node, SetDraining(is_on=True))
             # Another operator may have drained another node since the check. The later of the two sees both.
             if fresh:
-                self._raise(what, [self._why_needed(name, nodes, await self._surveyor.ask(), quorums)])
+                self._raise(what, [await self.why_needed(name, nodes)])
+            yield
         except DynafsError:
             for node in fresh:
                 with suppress(DynafsError):
                     await self._cluster.call(node, SetDraining(is_on=False))
             raise
 
-    async def why_needed(self, node: str) -> str:
-        """Return why the others cannot do without a node now, empty if they can."""
+    async def why_needed(self, name: str, nodes: Sequence[str]) -> str:
+        """Return why the others cannot do without the nodes of this name now, empty if they can."""
         reports = await self._surveyor.ask()
-        return self._why_needed(node, [node], reports, await self._policies.in_use_or_default())
+        return self._why_needed(name, nodes, reports, await self._policies.in_use_or_default())
 
     def _why_needed(
         self, name: str, nodes: Sequence[str], reports: Mapping[str, NodeReport], quorums: QuorumsInUse
@@ -150,6 +162,8 @@ class Maintenance:
         """Return why the others cannot do without these nodes, empty if they can."""
         view = self._cluster.view
         serving = {node for node, one in reports.items() if one.is_serving} - set(nodes)
+        if set(nodes).issuperset(view.nodes):
+            return f"without {name} no node is left to serve requests"
         sets = [owners for p in range(view.partition_count) for owners in view.state.writers(p)]
         for n, ring in {view.n: view.state.ring, view.ring.n: view.ring}.items():
             of_ring = [owners for owners in sets if len(owners) == n]
@@ -159,6 +173,8 @@ class Maintenance:
                     return reason
                 advice = f"`dynafs quorum {stopped[0]}` shows its quorums, and changes them with --r and --w"
                 return f"{reason}; that would stop {named_buckets(stopped)}; {advice}"
+        if stopped := quorums.stopped_available(view, serving):
+            return f"without {name} too few nodes are left for the quorums of {named_buckets(stopped)}"
         return self._why_fragments_needed(name, nodes, reports)
 
     async def others_can_decode(self) -> bool:
@@ -181,21 +197,43 @@ class Maintenance:
 
     async def resume(self, node: str) -> None:
         """Put a node back into service. Raises NotFound, PeerError."""
-        await self._send_order(node, SetDraining(is_on=False))
+        check_known(self._cluster, node)
+        await self._cluster.call(node, SetDraining(is_on=False))
 
-    async def restart_node(self, node: str) -> None:
-        """Restart a node. Raises NotFound, PeerError."""
-        await self._send_order(node, RestartNode())
+    async def resume_machine(self, machine: str) -> list[str]:
+        """Put the nodes of a machine that are up back into service; return them. Raises NotFound, PeerError."""
+        nodes = self.running_on(machine)
+        await self._send_to_all(nodes, SetDraining(is_on=False))
+        return nodes
 
-    async def order_machine(self, machine: str, order: SetDraining | RestartNode) -> list[str]:
-        """Send an order to all nodes of a machine that are up; return them. Raises NotFound, PeerError."""
-        nodes = self._running_on(machine)
+    async def restart(self, name: str, nodes: Sequence[str], *, is_forced: bool) -> None:
+        """Restart a node, or the running nodes of a machine.
+
+        Raises NotFound, PeerError, or NotSafe if requests would fail meanwhile and the restart is not forced.
+        """
+        view = self._cluster.view
+        for node in nodes:
+            check_known(self._cluster, node)
+        # The way back from an upgrade is a restart by the previous release's command, which cannot force it.
+        may_go_back = set(nodes).issuperset(view.nodes) and not SAFE_DEFAULTS.is_enabled(view.state)
+        if is_forced or may_go_back:
+            await self._send_to_all(nodes, RestartNode())
+            return
+        what = f"restarting {name}"
+        reports = await self._surveyor.ask()
+        if reason := self._why_needed(name, nodes, reports, await self._policies.in_use_or_default()):
+            raise NotSafe(what, [reason, IF_FORCED])
+        # The drain lasts until the node stops, so that the check of another restart does not count on it.
+        async with self._draining(what, name, nodes, nodes, reports):
+            await self._send_to_all(nodes, RestartNode())
+
+    async def _send_to_all(self, nodes: Sequence[str], order: SetDraining | RestartNode) -> None:
         # This node last: once it restarts, it passes nothing on.
         for node in sorted(nodes, key=lambda node: node == self._cluster.me):
             await self._cluster.call(node, order)
-        return nodes
 
-    def _running_on(self, machine: str) -> list[str]:
+    def running_on(self, machine: str) -> list[str]:
+        """Return the nodes of a machine that are up. Raises NotFound."""
         nodes = nodes_of(self._cluster, machine)
         # With none up, an order fails as for a single node that is down.
         return [node for node in nodes if self._cluster.is_up(node)] or nodes
@@ -256,10 +294,6 @@ class Maintenance:
                 log.warning("node.hints_kept")
                 return
             await asyncio.sleep(CHECK_PAUSE_S)
-
-    async def _send_order(self, node: str, request: SetDraining | RestartNode | LimitJob) -> None:
-        check_known(self._cluster, node)
-        await self._cluster.call(node, request)
 
     @staticmethod
     def _raise(what: str, reasons: Iterable[str]) -> None:

@@ -1,5 +1,7 @@
 """Asks any node whether it would come back from a restart."""
 
+from collections.abc import Sequence
+
 import msgspec
 
 from dynafs.admin.maintenance.draining import CANNOT_RESTART, Maintenance
@@ -27,18 +29,21 @@ class RestartChecks:
         """Answer peers that forward an operator's request."""
         dispatcher.register(CheckRestart, lambda *_: self._serve())
 
-    async def ask(self, node: str) -> RestartCheck:
-        """Return the result of a node's check. Raises NotFound, PeerError."""
+    async def ask(self, name: str, nodes: Sequence[str]) -> RestartCheck:
+        """Return the check of a node, or of a machine's running nodes. Raises NotFound, PeerError.
+
+        The nodes of a machine share their installation, so only the first is asked.
+        """
+        node = nodes[0]
         check_known(self._cluster, node)
         answer = await self._cluster.call(node, CheckRestart(), timeout_s=CHECK_TIMEOUT_S + self._cluster.timeout_s)
         found = decode_report(answer.body, RestartCheck)
-        return msgspec.structs.replace(found, why_needed=await self._maintenance.why_needed(node))
+        return msgspec.structs.replace(found, why_needed=await self._maintenance.why_needed(name, nodes))
 
     async def _serve(self) -> Answer[Report]:
         if self._status.check_restart is None:
             found = RestartCheck(self._cluster.me, problems=[CANNOT_RESTART])
         else:
-            view = self._cluster.view
-            needed = [node for node in view.nodes if node not in view.vacated or self._cluster.is_up(node)]
-            found = await self._status.check_restart(needed)
+            # A member that is down answers at no address. Whether it is needed is the question of `why_needed`.
+            found = await self._status.check_restart(list(filter(self._cluster.is_up, self._cluster.view.nodes)))
         return report_answer(found)

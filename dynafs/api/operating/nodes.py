@@ -66,7 +66,8 @@ class RestartCheck(msgspec.Struct, frozen=True):
     version, wire_version: the release and wire version of the dynafs that is installed there.
     problems: sentences that say why the node cannot restart, or none if it can.
     is_checked: always true.
-    why_needed: why the others cannot serve without the node now, or empty if they can.
+    why_needed: why the others cannot serve without the node or machine now, or empty if they can. A restart is then
+        refused unless it is forced.
     """
 
     node: str

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from dynafs.cluster.membership.cluster import Cluster
 from dynafs.core.quorum import QuorumPolicy
 from dynafs.core.ring import Ring
+from dynafs.core.ring.view import RingView
 from dynafs.errors import NotFound, ReadQuorumLost
 from dynafs.objects.catalog.buckets import Buckets
 from dynafs.objects.catalog.listing import ListingReader
@@ -74,6 +75,14 @@ class QuorumsInUse(NamedTuple):
         return [
             name for name, policy in self.buckets.items() if not policy.is_available and policy.at(ring.n).needed > left
         ]
+
+    def stopped_available(self, view: RingView, serving: Collection[str]) -> list[str]:
+        """Return the other buckets that need more than these nodes: r owners to list, and w with fallbacks to write."""
+        up = frozenset(serving)
+        policies = {name: policy.at(view.n) for name, policy in self.buckets.items() if policy.is_available}
+        places = ((*view.owners_of(one), *view.fallbacks_of(one)) for one in range(view.partition_count))
+        writers = min(len(up.intersection(nodes)) for nodes in places) if policies else 0
+        return [name for name, one in policies.items() if one.r > fewest_owners(view.owner_sets, up) or one.w > writers]
 
     def at_risk(self, ring: Ring, serving: Collection[str]) -> list[str]:
         """Return the buckets in which these nodes may lack an acknowledged write."""

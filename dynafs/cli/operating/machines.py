@@ -8,7 +8,13 @@ import typer
 from dynafs.api.operating.nodes import MachineAction
 from dynafs.cli.arguments import node_callback
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.operating.maintenance import ForRestartOption, TimeoutOption, restart_machine, wait_for_handoff
+from dynafs.cli.operating.maintenance import (
+    ForceOption,
+    ForRestartOption,
+    TimeoutOption,
+    restart_machine,
+    wait_for_handoff,
+)
 from dynafs.cli.operating.preflight import preflight
 from dynafs.cli.options import YesOption, directory_path, shared_options
 from dynafs.cli.output import EXIT_USAGE, GaveUp, confirm, fail, message_of
@@ -59,7 +65,11 @@ def resume(connection: Connection, machine: MachineArgument) -> None:
 @machine_app.command()
 @connected
 def restart(
-    connection: Connection, machine: MachineArgument, yes: YesOption = False, timeout_s: TimeoutOption = 600.0
+    connection: Connection,
+    machine: MachineArgument,
+    force: ForceOption = False,
+    yes: YesOption = False,
+    timeout_s: TimeoutOption = 600.0,
 ) -> None:
     """Check, drain and restart the running nodes of a machine, and wait until they are back."""
 
@@ -69,11 +79,11 @@ def restart(
         if not running:
             known = name_list(one.machine for one in status.machines) or "none"
             raise GaveUp(f"no node runs on a machine named {machine}; the ring has {known}")
-        await preflight(client, running)
+        await preflight(client, running, is_forced=force)
         return [one.node for one in running]
 
     async def work(client: DynafsClient) -> MachineAction:
-        await restart_machine(client, machine, timeout_s, is_last=True)
+        await restart_machine(client, machine, timeout_s, is_forced=force, is_last=True)
         return MachineAction(machine, "restart", nodes)
 
     nodes = connection.talk(check)

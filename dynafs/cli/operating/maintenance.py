@@ -4,6 +4,7 @@ import asyncio
 import math
 import time
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import Annotated
 
 import typer
@@ -36,6 +37,7 @@ NodeArgument = Annotated[str, typer.Argument(metavar="NODE", help="A node's name
 ForRestartOption = Annotated[
     bool, typer.Option("--for-restart", help="It is back within a minute: do not wait until it handed over its hints.")
 ]
+ForceOption = Annotated[bool, typer.Option("--force", help="Restart even if requests fail meanwhile.")]
 TimeoutOption = Annotated[
     float,
     typer.Option(
@@ -74,6 +76,27 @@ def resume(connection: Connection, node: NodeArgument) -> None:
     connection.show(found, lambda _: out.say(f"{node} is in service"))
 
 
+@node_app.command("restart")
+@connected
+def restart_node(
+    connection: Connection,
+    node: NodeArgument,
+    force: ForceOption = False,
+    yes: YesOption = False,
+    timeout_s: TimeoutOption = 600.0,
+) -> None:
+    """Check, drain and restart a node, and wait until it is back. Exit code 2 if the others cannot do without it."""
+
+    async def check(client: DynafsClient) -> None:
+        await preflight(client, [_member(await client.ring_status(), node)], is_forced=force)
+
+    connection.talk(check)
+    if not yes:
+        confirm(f"Restart {node}?")
+    connection.talk(lambda client: _restart(client, node, timeout_s, is_forced=force, is_last=True))
+    connection.show(NodeAction(node, "restart"), lambda _: out.say(f"{node} is back"))
+
+
 @cluster_app.command()
 @connected
 def confirm_date(
@@ -110,6 +133,7 @@ def restart(
     skip_checks: Annotated[
         bool, typer.Option("--skip-checks", help="Restart without the checks; a node may not come back.")
     ] = False,
+    force: ForceOption = False,
     yes: YesOption = False,
     timeout_s: TimeoutOption = 600.0,
 ) -> None:
@@ -123,7 +147,7 @@ def restart(
         fail("add --rolling: nodes restart one after another, so that the cluster serves meanwhile", EXIT_USAGE)
     if check and skip_checks:
         fail("--check and --skip-checks: use one of them", EXIT_USAGE)
-    checks = [] if skip_checks else connection.talk(preflight)
+    checks = [] if skip_checks else connection.talk(partial(preflight, is_forced=force))
     if check:
         connection.show({"checks": checks}, lambda _: out.say("no problems found; nothing was restarted"))
         return
@@ -142,7 +166,7 @@ def restart(
         for number, (name, is_machine) in enumerate(turns, 1):
             started_s = time.monotonic()
             err.say(f"restarting {name} ({number} of {len(turns)})")
-            await (restart_machine if is_machine else _restart)(client, name, timeout_s)
+            await (restart_machine if is_machine else _restart)(client, name, timeout_s, is_forced=force)
             seconds[name] = round(time.monotonic() - started_s, 1)
             if not connection.as_json:
                 out.say(f"{name} is back after {seconds[name]} s; all data has all its replicas")
@@ -153,23 +177,24 @@ def restart(
         print_json({"restarted": seconds})
 
 
-async def _restart(client: DynafsClient, node: str, timeout_s: float) -> None:
-    """Restart one node and wait until all data has all its copies, within the timeout. Raises DynafsError."""
+async def _restart(
+    client: DynafsClient, node: str, timeout_s: float, *, is_forced: bool = False, is_last: bool = False
+) -> None:
+    """Restart one node and wait until all data has all its copies, within the timeout; see `restart_machine`."""
     status = await client.ring_status()
     before = _member(status, node)
-    wait = _Wait(client, node, timeout_s)
     if len(status.nodes) == 1:
         err.warn(f"{node} is the only node: requests fail until it is back")
-    else:
-        await client.act_on_node(node, "drain", for_restart=True)
-    await client.act_on_node(node, "restart")
-    await wait.until(lambda: _is_back(client, [before]), "is not back (see its log)")
-    await wait.until(wait.is_whole, "is back, but the replicas are not counted yet")
+    await _drain_and_restart(partial(client.act_on_node, node), is_forced=is_forced or len(status.nodes) == 1)
+    await _wait_back(_Wait(client, node, timeout_s), client, status, [before], is_last=is_last)
 
 
-async def restart_machine(client: DynafsClient, machine: str, timeout_s: float, *, is_last: bool = False) -> None:
+async def restart_machine(
+    client: DynafsClient, machine: str, timeout_s: float, *, is_forced: bool = False, is_last: bool = False
+) -> None:
     """Restart the running nodes of a machine: together if the others can do without it, else in turn.
 
+    is_forced: restart even if requests fail meanwhile.
     is_last: no other restart follows, so do not wait for the copies of nodes that were down before.
     Raises DynafsError.
     """
@@ -178,24 +203,38 @@ async def restart_machine(client: DynafsClient, machine: str, timeout_s: float, 
     running = [one for one in members if not one.problem]
     if restarts_at_once(status):
         err.warn(f"{machine} is the only machine: requests fail until it is back")
-    else:
-        try:
-            await client.act_on_machine(machine, "drain", for_restart=True)
-        except ServerRefused as error:
-            if (
-                error.remote_code != NotSafe.code
-                or any(one.problem for one in needed_members(status))
-                or status.n < COPIES_ADVISED
-            ):
-                raise
-            err.say(f"the cluster cannot do without all of {machine}, so its nodes restart in turn")
-            for one in running:
-                await _restart(client, one.node, timeout_s)
-            return
-    await client.act_on_machine(machine, "restart")
+    can_take_turns = status.n >= COPIES_ADVISED and not any(one.problem for one in needed_members(status))
+    is_forced_at_once = restarts_at_once(status) or (is_forced and not can_take_turns)
+    try:
+        await _drain_and_restart(partial(client.act_on_machine, machine), is_forced=is_forced_at_once)
+    except ServerRefused as error:
+        if error.remote_code != NotSafe.code or not can_take_turns:
+            raise
+        err.say(f"the cluster cannot do without all of {machine}, so its nodes restart in turn")
+        for one in running:
+            await _restart(client, one.node, timeout_s, is_forced=is_forced)
+        return
     wait = _Wait(client, machine, timeout_s, [one.node for one in members])
-    await wait.until(lambda: _is_back(client, running, needs_quorum=status.has_quorum), "is not back (see its log)")
-    if not (is_last and any(one.problem for one in status.nodes)):
+    await _wait_back(wait, client, status, running, is_last=is_last)
+
+
+async def _drain_and_restart(order: Callable[..., Awaitable[object]], *, is_forced: bool) -> None:
+    """Give both orders. `force` is sent only after a refusal, since a node that never refuses does not know it."""
+    for action, query in (("drain", {"for_restart": True}), ("restart", {})):
+        try:
+            await order(action, **query)
+        except ServerRefused as error:
+            if error.remote_code != NotSafe.code or not is_forced:
+                raise
+            if action == "restart":
+                await order(action, force="true")
+
+
+async def _wait_back(
+    wait: _Wait, client: DynafsClient, before: RingStatus, restarted: Sequence[MemberStatus], *, is_last: bool
+) -> None:
+    await wait.until(lambda: _is_back(client, restarted, needs_quorum=before.has_quorum), "is not back (see its log)")
+    if not (is_last and any(one.problem for one in before.nodes)):
         await wait.until(wait.is_whole, "is back, but the replicas are not counted yet")
 
 
@@ -280,7 +319,7 @@ def _member(found: RingStatus, node: str) -> MemberStatus:
     for member in found.nodes:
         if member.node == node:
             return member
-    raise GaveUp(f"{node} is no longer a member of the ring")
+    raise GaveUp(f"{node} is not a member of the ring")
 
 
 async def _is_back(client: DynafsClient, before: Sequence[MemberStatus], *, needs_quorum: bool = True) -> bool:

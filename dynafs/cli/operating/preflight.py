@@ -23,13 +23,21 @@ def needed_members(status: RingStatus) -> list[MemberStatus]:
 
 
 def restarts_at_once(status: RingStatus) -> bool:
-    """Return whether the cluster is one machine with too few replicas to restart its nodes in turn."""
+    """Return whether the cluster is one node, or one machine with too few replicas to restart its nodes in turn.
+
+    No restart of it can keep serving, so the command's confirmation stands for --force.
+    """
     machines = {one.machine for one in status.nodes}
-    return len(machines) == 1 and all(machines) and status.n < COPIES_ADVISED
+    return len(status.nodes) == 1 or (len(machines) == 1 and all(machines) and status.n < COPIES_ADVISED)
 
 
-async def preflight(client: DynafsClient, members: list[MemberStatus] | None = None) -> list[RestartCheck]:
-    """Check these members, or all, and report on standard error. Raises RestartRefused with all their problems."""
+async def preflight(
+    client: DynafsClient, members: list[MemberStatus] | None = None, *, is_forced: bool = False
+) -> list[RestartCheck]:
+    """Check these members, or all, and report on standard error. Raises RestartRefused with all their problems.
+
+    is_forced: only warn if requests will fail.
+    """
     status = await check_releases(client)
     checks: list[RestartCheck] = []
 
@@ -37,11 +45,21 @@ async def preflight(client: DynafsClient, members: list[MemberStatus] | None = N
         checks.append(await _check(client, member))
 
     members = members or needed_members(status)
+    is_all = len(members) == sum(not one.problem for one in status.nodes)
     await for_each(members, check, _CHECKS_AT_ONCE)
     checks.sort(key=lambda one: name_order(one.node))
     problems = [f"{one.node}: {problem}" for one in checks for problem in one.problems]
-    if problems := problems or _old_installations(checks) or _refused_drains(status, members[0].node, checks):
+    if problems := problems or _old_installations(checks):
         raise RestartRefused(problems)
+    reasons = _refused_drains(status, members[0].node, checks)
+    if restarts_at_once(status) and is_all:
+        err.warn("no other node can take over: requests will fail during the restart")
+    elif reasons and not is_forced:
+        raise RestartRefused(
+            [*reasons, "all other checks have passed; --force restarts, and lets requests fail meanwhile"]
+        )
+    elif reasons:
+        err.warn(f"requests will fail during the restart: {reasons[0]}")
     return checks
 
 
@@ -100,15 +118,10 @@ def _refused_drains(status: RingStatus, first: str, checks: list[RestartCheck]) 
 
     first: the node that is restarted first.
     """
-    if len(status.nodes) == 1 or restarts_at_once(status):
-        return []
     # Such a member may serve again before a later turn, for instance when an interrupted restart is repeated.
     if any(one.is_draining or one.is_refilling or one.absence == "returning" for one in status.nodes):
         checks = [one for one in checks if one.node == first]
     reasons = [one.why_needed for one in checks if one.why_needed]
     if reasons and status.n < COPIES_ADVISED:
-        reasons.append(
-            f"a rolling restart needs {COPIES_ADVISED} replicas; all other checks have passed, so you can restart "
-            "the nodes yourself, and requests will fail meanwhile"
-        )
+        reasons.append(f"a restart without failing requests needs {COPIES_ADVISED} replicas")
     return reasons

@@ -227,6 +227,12 @@ class DrainQuery(msgspec.Struct, frozen=True):
     for_restart: IsForRestart = False
 
 
+class RestartQuery(msgspec.Struct, frozen=True):
+    """How a node is restarted."""
+
+    force: Annotated[bool, Meta(description="true: even if requests fail meanwhile")] = False
+
+
 class RateQuery(msgspec.Struct, frozen=True):
     """A rate limit."""
 

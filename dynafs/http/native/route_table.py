@@ -461,7 +461,9 @@ MACHINES = Resource(MachineRoutes, (
     Route("POST", "/v1/machines/{machine}/resume", Action.OPERATE, MachineRoutes.resume,
           "Put a machine back into service", MachineAction, 202, node_name),
     Route("POST", "/v1/machines/{machine}/restart", Action.OPERATE, MachineRoutes.restart,
-          "Restart all nodes of a machine", MachineAction, 202, node_name),
+          "Restart all nodes of a machine", MachineAction, 202, node_name, queries.RestartQuery),
+    Route("GET", "/v1/machines/{machine}/restart-check", Action.OPERATE, MachineRoutes.check,
+          "Check that a machine would come back from a restart", RestartCheck, 200, node_name),
 ))  # fmt: skip
 
 JOINING = Resource(JoinRoutes, (
@@ -493,7 +495,7 @@ NODES = Resource(NodeRoutes, (
     Route("POST", "/v1/nodes/{node}/resume", Action.OPERATE, NodeRoutes.resume, "Put a node back into service",
           NodeAction, 202, node_name),
     Route("POST", "/v1/nodes/{node}/restart", Action.OPERATE, NodeRoutes.restart, "Restart a node", NodeAction, 202,
-          node_name),
+          node_name, queries.RestartQuery),
     Route("GET", "/v1/nodes/{node}/restart-check", Action.OPERATE, NodeRoutes.check,
           "Check that a node would come back from a restart", RestartCheck, 200, node_name),
     Route("POST", "/v1/ring/throttle", Action.OPERATE, NodeRoutes.throttle, "Limit the rate of transfers on all nodes",

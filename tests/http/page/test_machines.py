@@ -34,7 +34,9 @@ async def test_a_machine_is_one_row_with_a_page_of_its_own(browser, expect, tmp_
         await expect(page.get_by_role("rowheader")).to_have_count(2)
         assert watch.problems == []
         await page.get_by_role("button", name="Drain").click()
-        await expect(page.locator("body")).to_contain_text("without box 32 partitions")
+        await expect(page.locator("body")).to_contain_text("without box no node is left")
+        await page.get_by_role("button", name="Restart").click()
+        await expect(page.get_by_role("dialog")).to_contain_text("Requests will fail until it is back: without box")
     finally:
         await context.close()
         await box.stop()

@@ -42,7 +42,7 @@ WITHOUT_ROW = {
         ring stage code""",
     "It needs or leaves nodes that are down, drained, restarted or moving data, and the rows share theirs.": """
         attach, node drain, node resume, machine drain, machine resume, machine restart, cluster restart,
-        cluster confirm-date, encryption give-up, ring throttle, ring cancel,
+        node restart, cluster confirm-date, encryption give-up, ring throttle, ring cancel,
         ring expel, ring trust, ring out, ring recover, ring choose, cluster/change.js, cluster/node.js,
         cluster/overview.js""",
     "The nodes choose what it works on and do the work, out of the relay's reach.": """

@@ -158,6 +158,7 @@ FOR_OPERATORS = {
     "GET /v1/buckets/{bucket}/who",
     "GET /v1/targets", "PUT /v1/targets/{target}", "DELETE /v1/targets/{target}", "POST /v1/targets/{target}/test",
     "POST /v1/machines/{machine}/drain", "POST /v1/machines/{machine}/resume", "POST /v1/machines/{machine}/restart",
+    "GET /v1/machines/{machine}/restart-check",
     "POST /v1/keys/{key}/disable", "POST /v1/keys/{key}/enable", "POST /v1/keys/{key}/policies",
     "PUT /v1/keys/{key}/self-service", "DELETE /v1/keys/{key}/self-service", "GET /v1/groups", "GET /v1/groups/{group}",
     "PUT /v1/groups/{group}", "DELETE /v1/groups/{group}", "POST /v1/groups/{group}/disable",

@@ -52,7 +52,7 @@ REMOVALS = {
 KEEP_DATA = {
     "restore", "object-lock", "retention", "key revoke", "key import-minio", "oidc remove", "public close",
     "ring commit", "ring cancel", "ring expel", "machine restart", "cluster restart", "minio import",
-    "group delete", "named-policy delete", "account revoke",
+    "group delete", "named-policy delete", "account revoke", "node restart",
 }  # fmt: skip
 SAFEGUARDS = {"--yes", "--dry-run", "--force", "--delete", "--prune", "--now"}
 FINAL = re.compile(r"permanently|cannot\s+be\s+undone|is\s+final")

@@ -3,8 +3,7 @@
 from aiohttp import web
 
 from dynafs.api.operating.nodes import MachineAction
-from dynafs.core.wire.messages.operations import RestartNode, SetDraining
-from dynafs.http.native.queries import DrainQuery
+from dynafs.http.native.queries import DrainQuery, RestartQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
@@ -17,6 +16,7 @@ class MachineRoutes:
     def __init__(self, services: Services) -> None:
         self._maintenance = services.maintenance
         self._late_writes = services.late_writes
+        self._checks = services.restart_checks
 
     async def drain(self, call: Call[str, DrainQuery, None]) -> web.StreamResponse:
         """Take a machine out of service."""
@@ -26,10 +26,15 @@ class MachineRoutes:
     async def resume(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Put a machine back into service."""
         await self._late_writes.check_order()
-        nodes = await self._maintenance.order_machine(call.target, SetDraining(is_on=False))
+        nodes = await self._maintenance.resume_machine(call.target)
         return json_response(MachineAction(call.target, "resume", nodes), 202)
 
-    async def restart(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+    async def restart(self, call: Call[str, RestartQuery, None]) -> web.StreamResponse:
         """Restart the nodes of a machine."""
-        nodes = await self._maintenance.order_machine(call.target, RestartNode())
+        nodes = self._maintenance.running_on(call.target)
+        await self._maintenance.restart(call.target, nodes, is_forced=call.query.force)
         return json_response(MachineAction(call.target, "restart", nodes), 202)
+
+    async def check(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+        """Return whether a machine would come back from a restart, and whether the others can serve without it."""
+        return json_response(await self._checks.ask(call.target, self._maintenance.running_on(call.target)))

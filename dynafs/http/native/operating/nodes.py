@@ -5,7 +5,7 @@ from aiohttp import web
 from dynafs.api.operating.nodes import ClusterView, Health, NodeAction, Readiness, Throttle
 from dynafs.core.access.minio.inspection import check_sees_buckets
 from dynafs.http.native.operating.owners import instance_of
-from dynafs.http.native.queries import DrainQuery, RateQuery
+from dynafs.http.native.queries import DrainQuery, RateQuery, RestartQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call, PlainCall
@@ -89,14 +89,14 @@ class NodeRoutes:
         await self._services.maintenance.resume(call.target)
         return json_response(NodeAction(call.target, "resume"), 202)
 
-    async def restart(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+    async def restart(self, call: Call[str, RestartQuery, None]) -> web.StreamResponse:
         """Restart the process of a node."""
-        await self._services.maintenance.restart_node(call.target)
+        await self._services.maintenance.restart(call.target, [call.target], is_forced=call.query.force)
         return json_response(NodeAction(call.target, "restart"), 202)
 
     async def check(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Return whether a node would come back from a restart."""
-        return json_response(await self._services.restart_checks.ask(call.target))
+        return json_response(await self._services.restart_checks.ask(call.target, [call.target]))
 
     async def throttle(self, call: Call[None, RateQuery, None]) -> web.StreamResponse:
         """Limit how fast every node fetches data while the ring changes, or converts it afterwards."""

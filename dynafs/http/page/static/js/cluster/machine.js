@@ -25,7 +25,7 @@ export function showMachine({ view, route, signal }) {
     if (number !== draws) return;
     const row = machineRows(status).find((one) => one.machine === name);
     const nodes = status.nodes.filter((/** @type {NodeStatus} */ one) => one.machine === name);
-    redraw(body, row?.whole ? [facts(row), nodesTable(nodes), !row.problem && actions(row, draw)] : h("div", { class: "empty" }, h("h2", {}, `The ring has no machine ${name}`)));
+    redraw(body, row?.whole ? [facts(row), nodesTable(nodes), !row.problem && actions(row, draw, signal)] : h("div", { class: "empty" }, h("h2", {}, `The ring has no machine ${name}`)));
   };
   follow(draw, { watch: "cluster" }, signal);
 }

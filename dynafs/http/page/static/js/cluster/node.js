@@ -13,6 +13,9 @@ import { jobsSection } from "./jobs.js";
 import { pathOf } from "./machines.js";
 import { stateFacts } from "./overview.js";
 
+/** The nodes and machines whose restart is being checked. @type {Set<string>} */
+const checks = new Set();
+
 /** @param {Context} context */
 export function showNode({ view, route, signal }) {
   const name = route.parts[0] ?? "";
@@ -28,15 +31,15 @@ export function showNode({ view, route, signal }) {
     const jobs = one && !one.problem ? (await call("GET", "/v1/jobs", { query: { node: name }, signal })).jobs : [];
     // An order may have been given since, and what was read before it must not replace its result.
     if (number !== draws) return;
-    redraw(body, one ? sections(one, status, jobs, draw) : h("div", { class: "empty" }, h("h2", {}, `The ring has no node ${name}`)));
+    redraw(body, one ? sections(one, status, jobs, draw, signal) : h("div", { class: "empty" }, h("h2", {}, `The ring has no node ${name}`)));
   };
   follow(draw, { watch: "jobs", node: name }, signal);
 }
 
-/** @param {NodeStatus} one @param {any} status of the ring @param {any[]} jobs @param {() => Promise<void>} draw */
-function sections(one, status, jobs, draw) {
-  if (one.problem) return [absence(one, status), facts(one, status.seen_by), remedies(one, status.has_quorum)];
-  return [facts(one, status.seen_by), actions(one, draw), jobs.length > 0 && jobsSection(one.node, jobs, draw)];
+/** @param {NodeStatus} one @param {any} status of the ring @param {any[]} jobs @param {() => Promise<void>} draw @param {AbortSignal} signal */
+function sections(one, status, jobs, draw, signal) {
+  if (one.problem) return [absence(one, status), facts(one, status.seen_by), remedies(one, status)];
+  return [facts(one, status.seen_by), actions(one, draw, signal), jobs.length > 0 && jobsSection(one.node, jobs, draw)];
 }
 
 /** @param {NodeStatus} one that is down @param {any} status of the ring */
@@ -49,13 +52,14 @@ function absence({ node, problem, machine, path, path_problem: pathProblem }, { 
   return h("section", { class: `health ${hasQuorum ? "attention" : "bad"}`, role: "status" }, icon("warning"), h("div", {}, h("strong", {}, cause), h("p", {}, effect)));
 }
 
-/** A node that is down takes no orders, so these are steps at its machine. @param {NodeStatus} one @param {boolean} hasQuorum */
-function remedies({ node, machine, path }, hasQuorum) {
+/** A node that is down takes no orders, so these are steps at its machine. @param {NodeStatus} one @param {any} status of the ring */
+function remedies({ node, machine, path, state }, { has_quorum: hasQuorum, can_cancel: canCancel }) {
   const code = (/** @type {string} */ text) => h("code", {}, text);
   /** @param {string} title @param {Child[]} text @param {HTMLElement} [more] */
   const remedy = (title, text, more) => h("li", {}, h("strong", {}, title), h("p", { class: "soft" }, text), more);
-  const leave = hasQuorum
-    ? [mayOperate() ? h("a", { href: "/ui/cluster/change" }, "Change the ring") : "Change the ring", " to remove it, and add another node if too few would be left for all replicas."]
+  const isJoining = state === "DJ" && canCancel;
+  const leave = hasQuorum || isJoining
+    ? [mayOperate() ? h("a", { href: "/ui/cluster/change" }, "Change the ring") : "Change the ring", isJoining ? " to take its join back." : " to remove it, and add another node if too few would be left for all replicas."]
     : ["If the other nodes that are down cannot return either, see ", code("dynafs ring recover --help"), "."];
   if (machine) {
     return h(
@@ -115,8 +119,8 @@ function clockInWords(offset_ms, seenBy) {
   return `${count(Math.abs(offset_ms))} ms ${offset_ms > 0 ? "ahead of" : "behind"} ${seenBy}`;
 }
 
-/** @param {NodeStatus} one @param {() => Promise<void>} draw */
-export function actions(one, draw) {
+/** @param {NodeStatus} one @param {() => Promise<void>} draw @param {AbortSignal} signal */
+export function actions(one, draw, signal) {
   if (!mayOperate()) return null;
   const path = `/v1/${pathOf(one)}`;
   /** @param {string} action @param {string} text @param {Record<string, boolean>} [query] */
@@ -129,18 +133,33 @@ export function actions(one, draw) {
       noteFailure(error);
     }
   };
-  const restart = () =>
-    confirmByTyping({
-      title: `Restart ${one.node}`, name: one.node, submit: "Restart",
-      text: one.whole
-        ? "All its nodes restart at once. Requests fail meanwhile unless other machines have enough replicas; a drain checks that."
-        : "Requests under way on this node are finished first. Others serve its objects meanwhile.",
-      act: () => call("POST", `${path}/restart`),
+  const restart = async () => {
+    if (checks.has(path)) return;
+    checks.add(path);
+    const remove = note(`Checking whether ${one.node} can restart…`, { lasts_ms: 60_000 });
+    const check = await call("GET", `${path}/restart-check`, { signal }).catch(noteFailure).finally(() => {
+      checks.delete(path);
+      remove();
     });
+    if (check && (await confirmRestart(one.node, path, check))) note(`${one.node} is restarting`);
+  };
   /** @param {string} title @param {string} text @param {HTMLElement} button */
   const choice = (title, text, button) => h("li", {}, h("div", {}, h("strong", {}, title), h("p", { class: "soft" }, text)), button);
   const drain = one.is_draining
     ? choice("Resume", "It takes requests again.", h("button", { onclick: order("resume", `${one.node} is in service`) }, "Resume"))
     : choice("Drain", "Clients use the other nodes, so that you can service the machine. Refused if too few nodes would be left.", h("button", { onclick: order("drain", `${one.node} is drained`, { for_restart: true }) }, "Drain"));
   return h("ul", { class: "orders" }, drain, choice("Restart", "It starts again, with a newer version if one is installed.", h("button", { class: "danger", onclick: restart }, "Restart…")));
+}
+
+/** @param {string} name @param {string} path @param {{problems: string[], warnings: string[], why_needed: string}} check of the node */
+function confirmRestart(name, path, { problems, warnings, why_needed: whyNeeded }) {
+  const force = Boolean(whyNeeded);
+  const isRisky = force || problems.length > 0;
+  const effect = force ? `Requests will fail until it is back: ${whyNeeded}.` : "Requests under way are finished first. The other nodes serve its objects meanwhile.";
+  const risks = [...problems.map((one) => `It may not come back: ${one}.`), ...warnings.map((one) => `Warning: ${one}.`)];
+  return confirmByTyping({
+    title: `Restart ${name}`, name: isRisky ? "force" : name, submit: isRisky ? "Force the restart" : "Restart",
+    text: [effect, ...risks].join(" ").replaceAll("`", ""),
+    act: () => call("POST", `${path}/restart`, { query: force ? { force } : {} }),
+  });
 }
