@@ -167,8 +167,9 @@ class OperationServices(PlacementServices):
         )
         self.health = HealthSurvey(self.cluster, self.clock, self.surveyor, self.inspector, own)
         self.former_members = FormerMembers(
-            self.cluster, self.register, self.consensus, self.newcomers, self.surveyor, self.health
+            self.cluster, self.register, self.consensus, self.newcomers, self.surveyor, self.health, self._store
         )
+        self._serve(self.former_members)
         self.changes = Changes(self.health, self.newcomers, self.node_jobs, self.activity.log, self.usage)
         wake = (self.handoff.on_peer_up, self.anti_entropy.on_peer_up, self.rebalancer.on_peer_up)
         on_up = (

@@ -5,7 +5,8 @@ while a new replica is missing, and a census cannot miss an object whose only re
 
 Rule: the all-clear is the word of the former member itself, read from its index now (`survey.handover`). It counts
 only if that node runs on the disk that it had as a member, if its directory holds no other node, and while every member
-is intact. A node that does not answer never gets it. Nothing is stored, so no assessment outlives its evidence.
+is intact. A node that does not answer never gets it. The members only remember whether it had one when it last
+answered, so that stopping it raises no alarm. They name no directory then, since that may have another use by now.
 """
 
 from collections.abc import Mapping, Sequence
@@ -21,11 +22,17 @@ from dynafs.cluster.membership.cluster import Cluster
 from dynafs.core.ring.history import Past
 from dynafs.core.ring.transition import RingState
 from dynafs.core.ring.view import RingView
+from dynafs.core.wire.messages.message import Stored
+from dynafs.core.wire.messages.operations import NoteAllClears
 from dynafs.errors.names import in_order, name_list
+from dynafs.local.peers.dispatcher import Dispatcher
+from dynafs.local.ports import Answer, Store
 
 #: How long a member that has restarted may take to connect to a former one.
 REACH_S = 2.0
 CHECK_OTHERS = "`dynafs census --deep` verifies the objects that the members know of"
+#: Followed by a node's name. It holds the highest epoch at that node's all-clear, or nothing after a withdrawal.
+ALL_CLEAR_FACT = "all_clear "
 
 
 def last_change(state: RingState, history: Sequence[Past]) -> LastChange:
@@ -50,13 +57,26 @@ class FormerMembers:
         newcomers: Newcomers,
         surveyor: StatusSurvey,
         health: HealthSurvey,
+        store: Store,
     ) -> None:
+        self._store = store
         self._cluster = cluster
         self._register = register
         self._consensus = consensus
         self._newcomers = newcomers
         self._surveyor = surveyor
         self._health = health
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Answer the peers that have assessed former members."""
+        dispatcher.register(NoteAllClears, lambda _, request, _body: self._note(request))
+
+    async def _note(self, request: NoteAllClears) -> Answer[Stored]:
+        for node in self._newcomers.former.intersection(request.nodes):
+            value = b"%d" % request.epoch if request.nodes[node] else b""
+            if value != (self._store.fact(ALL_CLEAR_FACT + node) or b""):
+                await self._store.put_fact(ALL_CLEAR_FACT + node, value)
+        return Answer(Stored())
 
     async def catch_up(self) -> None:
         """Fetch the ring if a member has a newer one."""
@@ -73,8 +93,12 @@ class FormerMembers:
         await self._newcomers.reach({node: self._newcomers.waiting[node] for node in announced}, REACH_S)
         running = in_order(filter(self._cluster.is_up, former))
         latest = former.intersection(self._register.history[-1].leavers if self._register.history else ())
-        silent = [_silent(view.state, node) for node in in_order(latest.union(announced).difference(running))]
-        return [*await self._ask(view, running), *silent] if running else silent
+        silent = [self._silent(view.state, node) for node in in_order(latest.union(announced).difference(running))]
+        assessed = await self._ask(view, running) if running else []
+        if known := {one.node: one.can_be_erased for one in assessed if one.state not in ("unknown", "stopped")}:
+            members = list(filter(self._cluster.is_up, view.nodes))
+            await self._cluster.ask_all(members, NoteAllClears(view.state.epoch_max, known))
+        return [*assessed, *silent]
 
     async def _ask(self, view: RingView, nodes: list[str]) -> list[FormerMember]:
         reports = await self._surveyor.ask(among=[*view.nodes, *nodes])
@@ -84,27 +108,26 @@ class FormerMembers:
         untold = set(behind).difference(await self._consensus.tell(behind))
         informed = [node for node in answering if node not in untold]
         healths = await self._health.of([*informed, *(node for node in view.nodes if not reports[node].problem)])
-        found = {node: _assess_node(view, node, reports, healths) for node in informed}
+        found = {node: _assess_node(view, node, reports, healths) for node in informed if not healths[node].error}
         return [
-            _with_neighbours(found[node], healths[node], found) if node in found else _silent(view.state, node)
+            _with_neighbours(found[node], healths[node], found) if node in found else self._silent(view.state, node)
             for node in nodes
         ]
 
-
-def _silent(state: RingState, node: str) -> FormerMember:
-    if state.keys.is_expelled(node):
-        reason = "it was expelled, and may hold the only replica of a write; see `dynafs storage export --help`"
-    else:
-        reason = "it does not answer, so what it still holds is unknown; if it has its data, start it and ask again"
-    return FormerMember(node, "unknown", f"{reason}; {CHECK_OTHERS}")
+    def _silent(self, state: RingState, node: str) -> FormerMember:
+        if self._store.fact(ALL_CLEAR_FACT + node) == b"%d" % state.epoch_max:
+            return FormerMember(node, "stopped", "it had handed over all its data before it stopped")
+        if state.keys.is_expelled(node):
+            reason = "it was expelled, and may hold the only replica of a write; see `dynafs storage export --help`"
+        else:
+            reason = "it does not answer, so what it still holds is unknown; if it has its data, start it and ask again"
+        return FormerMember(node, "unknown", f"{reason}; {CHECK_OTHERS}")
 
 
 def _assess_node(
     view: RingView, node: str, reports: Mapping[str, NodeReport], healths: Mapping[str, NodeHealth]
 ) -> FormerMember:
     health = healths[node]
-    if health.error:
-        return _silent(view.state, node)
     if health.handover is None:
         reason = "it has not reported what it still holds; ask again"
         return FormerMember(node, "unknown", f"{reason}; {CHECK_OTHERS}")

@@ -4,11 +4,16 @@ from collections.abc import Mapping
 
 from dynafs.admin.survey.node_health import Directory, Survey
 from dynafs.admin.survey.node_status import NodeReport
-from dynafs.api.operating.ring import MemberStatus
+from dynafs.api.operating.ring import MemberStatus, TransferProgress
 from dynafs.core.ring.safety import undecodable
 from dynafs.core.ring.transition import RingState, Step
 from dynafs.core.ring.view import RingView
 from dynafs.errors.names import in_order
+
+#: Partitions of one node that are listed as not transferred yet.
+PENDING_MAX = 1024
+#: The part of a node's progress that its records stand for. Chunks and fragments share the rest.
+RECORDS_SHARE = 0.1
 
 
 def member_statuses(survey: Survey, trips_s: Mapping[str, float]) -> list[MemberStatus]:
@@ -71,6 +76,32 @@ def member_statuses(survey: Survey, trips_s: Mapping[str, float]) -> list[Member
             )
         )
     return rows
+
+
+def transfer_progress(
+    state: RingState, node: str, pulled: list[int] | None, reports: Mapping[str, NodeReport]
+) -> TransferProgress:
+    """Return how far a node is that gains partitions.
+
+    pulled: the partitions that it has completely, or None if it has not said.
+    """
+    wanted = state.gains(node)
+    pending = sorted(set(wanted).difference(pulled or ()))
+    report = reports.get(node, NodeReport())
+    transfer = report.transfer_of("ring")
+    middle = (1 + RECORDS_SHARE) / 2 if state.fills(node) else 1
+    spans = {"records": (0, RECORDS_SHARE), "chunks": (RECORDS_SHARE, middle), "fragments": (middle, 1)}
+    start, end = spans.get(transfer.phase if transfer else "", (0, 0))
+    of_pending = start + (end - start) * transfer.progress if transfer else 0
+    return TransferProgress(
+        node,
+        len(wanted),
+        None if pulled is None else len(wanted) - len(pending),
+        pending[:PENDING_MAX],
+        transfer,
+        report.status.waits_for_room,
+        1 - (1 - of_pending) * len(pending) / len(wanted),
+    )
 
 
 def unreadable_partitions(view: RingView, reports: Mapping[str, NodeReport]) -> int:

@@ -175,6 +175,7 @@ class RingStatus(msgspec.Struct, frozen=True):
     is_shut_out: true if the others refuse `seen_by`, so that it cannot tell whether they are up.
     has_failing_buckets: whether too few nodes are serving for the R or W of some bucket.
     former: the nodes in `waiting` that have left the ring.
+    can_cancel: whether a change of the ring is under way, and can be taken back now.
     """
 
     seen_by: str
@@ -198,6 +199,7 @@ class RingStatus(msgspec.Struct, frozen=True):
     is_shut_out: bool = False
     has_failing_buckets: bool = False
     former: list[str] = []
+    can_cancel: bool = False
 
 
 class PlannedNode(msgspec.Struct, frozen=True):
@@ -312,6 +314,7 @@ class TransferProgress(msgspec.Struct, frozen=True):
     pending: the numbers of the first 1024 partitions that it lacks.
     transfer: the progress of its job, or null while it is not fetching.
     waits_for_room: whether its disk is too full to continue.
+    progress: an estimate of how far it is, from 0 to 1. Partitions count as `done` only at the end.
     """
 
     node: str
@@ -320,6 +323,7 @@ class TransferProgress(msgspec.Struct, frozen=True):
     pending: list[Count]
     transfer: RunningTransfer | None = None
     waits_for_room: bool = False
+    progress: Number = 0
 
 
 class LastChange(msgspec.Struct, frozen=True):
@@ -336,7 +340,8 @@ class LastChange(msgspec.Struct, frozen=True):
 class FormerMember(msgspec.Struct, frozen=True):
     """A node that has left the ring, or whose join was cancelled.
 
-    state: "handing_over", "handed_over", "needed" or "unknown".
+    state: "handing_over", "handed_over", "needed" or "unknown". It is "stopped" if the node no longer answers, and
+        could be erased when it last did.
     can_be_erased: true only if it has just reported that all its data has its replicas on the members, and that
         its directory contains no node that is still needed.
     path: its data directory, if it can be erased.

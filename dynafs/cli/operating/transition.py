@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from dynafs.api.operating.nodes import Throttle
-from dynafs.api.operating.ring import FormerMember, RingTransfers, TransferProgress
+from dynafs.api.operating.ring import FormerMember, RingTransfers
 from dynafs.cli.arguments import parse_rate
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.drawing import count_bars, waiting_bar
@@ -137,7 +137,7 @@ def transfers(
 
 def _unfinished(found: RingTransfers) -> str:
     """Return why a script must not go on to erase a node, or an empty string."""
-    if needed := [one.node for one in found.former_members if not one.can_be_erased]:
+    if needed := [one.node for one in found.former_members if not (one.can_be_erased or one.state == "stopped")]:
         return f"there is no all-clear for {name_list(needed)}"
     if found.staged:
         return "the staged changes were not committed"
@@ -150,11 +150,16 @@ async def _wait(client: DynafsClient, found: RingTransfers, *, is_quiet: bool) -
     """Show a bar for each node that fetches data, until the ring is stable."""
     with count_bars(is_disabled=is_quiet) as progress:
         bars = {row.node: progress.add_task(row.node, total=row.partitions) for row in found.nodes}
+        silent: set[str] = set()
         while found.step != "stable":
+            if news := {row.node for row in found.nodes if row.done is None} - silent:
+                err.warn(f"no response from {name_list(news)}; `dynafs status` shows whether the change waits for that")
+                silent |= news
             for row in found.nodes:
                 if row.node in bars:
                     name = row.node + WAITS_FOR_ROOM if row.waits_for_room else row.node
-                    progress.update(bars[row.node], completed=_completed(row), description=name)
+                    completed = max(row.done or 0, row.progress * row.partitions)
+                    progress.update(bars[row.node], completed=completed, description=name)
             await asyncio.sleep(POLL_S)
             found = await client.transfers()
         for bar in bars.values():
@@ -190,14 +195,6 @@ async def _wait_converted(client: DynafsClient, found: RingTransfers, *, is_quie
     if not (found.coding or is_quiet):
         out.say("all data is stored as whole replicas")
     return found
-
-
-def _completed(row: TransferProgress) -> float:
-    """Return how many partitions' worth a node has: they count as done only at the end of a pull."""
-    done = row.done or 0
-    if row.transfer is None or row.transfer.phase != "chunks":
-        return done
-    return done + (row.partitions - done) * row.transfer.progress
 
 
 def _print_transfers(found: RingTransfers) -> None:
@@ -246,5 +243,8 @@ def _print_assessment(one: FormerMember) -> None:
         out.say(f"{one.node} has left the ring, and all its data has its replicas elsewhere")
         place = f"on host {one.host} ({one.address}): {one.path}"
         out.say(f"{one.node} can be stopped, and its data directory can be erased {place}")
+        out.say(f"the audit log of {one.node} is not handed over: first copy audit.log* from there, if you need it")
+    elif one.state == "stopped":
+        out.say(f"{one.node} is outside the ring: {one.reason}")
     else:
         out.say(f"{one.node} is outside the ring, but keep its disk: {one.reason}")

@@ -7,6 +7,7 @@ import socket
 
 import pytest
 
+from dynafs.local.storage.directory import DataDirectory
 from tests.support.local_cluster import LocalCluster
 from tests.support.lost_nodes import change_ring, request, run, trust_as_advised, wait_for
 from tests.support.operating.new_nodes import newcomer
@@ -235,3 +236,46 @@ async def test_its_own_index_and_harmless_links_do_not_withhold_the_all_clear(ma
         (data / name).symlink_to(target)
     await change_ring(cluster, "leave n2")
     await assessment(cluster, erasable=["n2"])
+
+
+async def test_a_node_that_is_stopped_after_its_all_clear_raises_no_alarm_at_any_member(four):
+    await change_ring(four, "leave n4")
+    assert "first copy audit.log*" in await assessment(four, "n4", ["n4"])
+    await four.stop("n4", "n2")
+    await four.start("n2")
+    for at in ("n1", "n2"):
+        text = await assessment(four, at, code=0)
+        assert ("handed over all its data before it stopped" in text, "keep its disk" in text) == (True, False)
+
+    await four.launch("n4")
+    await wait_for(four, "ring transfers", "n4 can be stopped")
+    await change_ring(four, "join n4")
+    await four.stop("n4")
+    await change_ring(four, "leave n4")
+    assert "keep its disk: it does not answer" in await assessment(four)
+
+
+async def test_an_all_clear_that_was_withdrawn_is_not_remembered(pair):
+    await change_ring(pair, "leave n2")
+    await assessment(pair, erasable=["n2"])
+    DataDirectory(pair.path / "n2" / "2", "other", "b", "00000000").close()
+    await assessment(pair)
+    await pair.stop("n2")
+    assert "keep its disk: it does not answer" in await assessment(pair)
+
+
+async def test_a_join_waits_for_its_dead_node_and_the_advice_ends_it(four):
+    await newcomer(four, "n5", "n1").start()
+    await wait_for(four, "ring status", "n5 waits at")
+    await set_job(four, "n5", "ring", "pause")
+    await run(four, "ring stage join n5")
+    await run(four, "ring commit --yes")
+    await four.stop("n5")
+    await wait_for(four, "status", "Next: bring back n5, or take the change back with `dynafs ring cancel`")
+    await run(four, "ring out n5")
+    status = await run(four, "status", code=1)
+    assert ("the ring change waits for n5" in status, "rebuilt" in status) == (True, False)
+    assert json.loads(await run(four, "ring status --json"))["can_cancel"]
+    await run(four, "ring cancel --yes")
+    assert not json.loads(await run(four, "ring status --json"))["can_cancel"]
+    await run(four, "census --deep")

@@ -34,6 +34,7 @@ async def test_the_all_clear_is_shown_only_while_it_holds(open_page, expect, nod
     cleared = page.get_by_text("n4 can be stopped, and its data directory can be erased")
     await expect(cleared).to_contain_text(f"on host {socket.gethostname()}")
     await expect(cleared).to_contain_text(str(nodes.path / "n4"))
+    await expect(cleared).to_contain_text("Its audit log is not handed over")
     await expect(page.get_by_text("Next: see the removed nodes below")).to_be_visible()
     DataDirectory(nodes.path / "n4" / "2", "other", "b", "00000000").close()
     await expect(page.get_by_text("its directory contains node b")).to_be_visible()

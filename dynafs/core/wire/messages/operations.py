@@ -158,8 +158,16 @@ class DropCached(Question[Stored], frozen=True):
     name: str
 
 
+class NoteAllClears(Question[Stored], frozen=True):
+    """Remember {former member: whether it has the all-clear}, for as long as `epoch` is the ring's highest."""
+
+    since: ClassVar[int] = 14
+    epoch: int
+    nodes: dict[str, bool]
+
+
 #: Commands from operators, and what they read.
-OperatorRequest = SetDraining | RestartNode | LimitJob | CheckRestart | AcceptKey | ConfirmDate
+OperatorRequest = SetDraining | RestartNode | LimitJob | CheckRestart | AcceptKey | ConfirmDate | NoteAllClears
 ReportRequest = (
     ReadActivity | ReadAudit | ReadKeyUses | ReadJobs | ControlJob | ReadHealth | ShareLedger | ReadSpace | SumCounters
 )

@@ -8,6 +8,7 @@ from dynafs.admin.ring_changes.data_sizes import partition_size
 from dynafs.admin.ring_changes.more_copies import as_requested, planned_quorums
 from dynafs.admin.ring_changes.outcome import last_change
 from dynafs.admin.ring_changes.plan_report import loss_warnings, plan_report
+from dynafs.admin.ring_changes.ring_report import transfer_progress
 from dynafs.admin.ring_changes.staging import plan_of
 from dynafs.api.operating.ring import (
     PastRing,
@@ -16,7 +17,6 @@ from dynafs.api.operating.ring import (
     RingMember,
     RingPlan,
     RingTransfers,
-    TransferProgress,
 )
 from dynafs.api.operating.ring_changes import Leave, RingChange, RingCommit, SetWeights
 from dynafs.core.ring.change import Change
@@ -32,8 +32,6 @@ from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call, PlainCall
 from dynafs.services import Services
 
-#: Partitions of one node that are listed as not transferred yet.
-PENDING_MAX = 1024
 #: How often a change is staged or committed again when another one was decided meanwhile.
 STAGE_ATTEMPTS_MAX = 8
 
@@ -143,18 +141,8 @@ class RingRoutes:
             if not is_after_change:
                 raise
         reports = await self._services.surveyor.ask(among=None if view.has_holders else list(done))
-        nodes = [
-            TransferProgress(
-                node,
-                len(wanted),
-                len(set(wanted).intersection(done[node])) if node in done else None,
-                sorted(set(wanted) - set(done.get(node, ())))[:PENDING_MAX],
-                reports[node].transfer_of("ring") if node in reports else None,
-                node in reports and reports[node].status.waits_for_room,
-            )
-            for node in in_order(view.nodes)
-            if (wanted := view.state.gains(node))
-        ]
+        gaining = filter(view.state.gains, in_order(view.nodes))
+        nodes = [transfer_progress(view.state, node, done.get(node), reports) for node in gaining]
         return RingTransfers(
             self._me,
             view.version,

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from dynafs.admin.ring_changes.capacity import capacity_of
 from dynafs.admin.ring_changes.code_status import code_status
-from dynafs.admin.ring_changes.ring_report import member_statuses, unreadable_partitions
+from dynafs.admin.ring_changes.ring_report import has_voting_majority, member_statuses, unreadable_partitions
 from dynafs.admin.status.bucket_problems import bucket_problems
 from dynafs.admin.status.ring_problems import refusal_problem, ring_problems, room_problems
 from dynafs.admin.survey.machine_report import machine_statuses
@@ -77,5 +77,6 @@ class StatusRoutes:
                 is_shut_out=refusal is not None,
                 has_failing_buckets=any(bucket_problems(survey)),
                 former=sorted(services.newcomers.former.intersection(services.newcomers.waiting)),
+                can_cancel=view.state.can_cancel and has_voting_majority(view.state, reports),
             )
         )

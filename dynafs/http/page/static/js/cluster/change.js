@@ -1,11 +1,12 @@
 /** Changing the ring in three steps: what should change, what that takes, and yes. */
 
-import { call } from "../api.js";
-import { fill, h, setTitle } from "../element.js";
+import { ApiError, call } from "../api.js";
+import { fill, h, redraw, setTitle } from "../element.js";
 import { breadcrumb } from "../fields.js";
 import { byName, changeInWords, counted, size } from "../format.js";
 import { icon } from "../icons.js";
 import { ask, confirmByTyping, note, noteFailure } from "../notes.js";
+import { follow, onceFor } from "../repeat.js";
 import { go } from "../router.js";
 import { asSentence, plannedCode } from "./coding.js";
 import { withCode } from "./health.js";
@@ -15,20 +16,54 @@ import { ringPicture, zonesOf } from "./ring.js";
 /** @typedef {{node: string, zone: string, weight: number, before: number, after: number, incoming: number, incoming_bytes: number}} PlannedNode */
 
 /** @param {Context} context */
-export async function showChange({ view, signal }) {
+export function showChange({ view, signal }) {
   setTitle("Change the ring");
   const body = h("div", { class: "view-body cluster" });
   const crumbs = breadcrumb("Cluster", "/ui/cluster", "Change the ring", "/ui/cluster/change");
   fill(view, h("header", { class: "view-head" }, crumbs), body);
+  const planned = onceFor();
+  let draws = 0;
   const draw = async () => {
-    try {
-      const [status, plan] = await Promise.all([call("GET", "/v1/ring/status", { signal }), call("GET", "/v1/ring/plan", { signal })]);
-      fill(body, stageSection(status, plan, draw), plan.staged.length > 0 && planSection(status, plan), plan.staged.length > 0 && commitSection(plan, draw));
-    } catch (error) {
-      noteFailure(error);
-    }
+    const number = (draws += 1);
+    const status = await call("GET", "/v1/ring/status", { signal });
+    // Planning takes a large cluster seconds, and every write is an event.
+    const basis = JSON.stringify([status.version, status.waiting, status.nodes.map((/** @type {NodeStatus} */ one) => [one.state, one.free_bytes?.toPrecision(2)])]);
+    const plan = await planned(basis, () => call("GET", "/v1/ring/plan", { signal }).catch(unusable));
+    // What was read before an order must not replace its result.
+    if (number !== draws) return;
+    const steps = plan.problem ? [unusableSection(status, plan.problem, again)] : [stageSection(status, plan, again), ...(plan.staged.length ? [planSection(status, plan), commitSection(plan)] : [])];
+    redraw(body, status.step !== "stable" && h("section", { "data-key": "moving" }, h("h2", {}, "The ring is changing"), takeBack(status, again)), steps);
   };
-  await draw();
+  const again = () => draw().catch(noteFailure);
+  follow(draw, { watch: "cluster" }, signal);
+}
+
+/** A change that was taken back can leave staged ones that depended on it. @param {unknown} error */
+function unusable(error) {
+  if (error instanceof ApiError && error.code === "staged_unusable") return { problem: error.message };
+  throw error;
+}
+
+/** @param {any} status @param {string} problem @param {() => Promise<void>} draw */
+function unusableSection(status, problem, draw) {
+  const staged = h("p", { class: "row" }, `Staged: ${status.staged.map(changeInWords).join("; ")}`, h("button", { onclick: () => clear(draw) }, "Discard these changes"));
+  return h("section", {}, heading(1, "Choose changes"), h("p", { class: "attention" }, withCode(problem)), staged);
+}
+
+/** The offer to cancel a running change, if the node would accept that. @param {any} status @param {() => Promise<unknown>} draw */
+export function takeBack(status, draw) {
+  const cancel = async () => {
+    const isDone = await ask({
+      title: "Take the change back", submit: "Take it back", isDanger: true,
+      content: [h("p", {}, "The ring stays as it was. Keep nodes that were joining running until the cluster page says that they can be stopped.")],
+      read: () => call("POST", "/v1/ring/cancel"),
+    });
+    if (!isDone) return;
+    note("The change was taken back");
+    await draw().catch(noteFailure);
+  };
+  if (!status.can_cancel) return h("p", { class: "soft" }, "This change cannot be taken back now.");
+  return h("p", { class: "row" }, "Until its data has moved, this change can be taken back.", h("button", { onclick: cancel }, "Take it back…"));
 }
 
 /** @param {any} json @param {() => Promise<void>} draw */
@@ -45,11 +80,11 @@ async function stage(json, draw) {
 function stageSection(status, plan, draw) {
   const waiting = Object.keys(status.waiting).sort(byName).filter((node) => !plan.staged.some((/** @type {string} */ one) => one === `join ${node}` || one.endsWith(` by ${node}`)));
   const former = waiting.filter((node) => status.former?.includes(node));
-  const joins = waitingNames(status, waiting.filter((node) => !former.includes(node))).map((node) => h("button", { class: "primary", onclick: () => stage({ kind: "join", node }, draw) }, icon("add"), `Add ${node}`));
+  const joins = waitingNames(status, waiting.filter((node) => !former.includes(node))).map((node) => h("button", { class: "primary", "data-key": node, onclick: () => stage({ kind: "join", node }, draw) }, icon("add"), `Add ${node}`));
   const rows = plan.nodes.map((/** @type {PlannedNode} */ one) =>
     h(
       "li",
-      {},
+      { "data-key": one.node },
       h("strong", {}, one.node),
       h("span", { class: "soft" }, `${one.zone}, weight ${one.weight}`),
       h("button", { onclick: () => reweigh(one, draw) }, "Weight…"),
@@ -67,7 +102,7 @@ function stageSection(status, plan, draw) {
     h("p", { class: "row" }, copiesInWords(plan), h("button", { onclick: () => raiseCopies(plan, draw) }, "More replicas…")),
     h("p", { class: "row" }, codeInWords(plan), h("button", { onclick: () => stage({ kind: "code", code: code ? "off" : "4+2" }, draw) }, code ? (plan.coding.code_before ? "Turn the code off" : "Leave it off") : "Use code 4+2")),
     h("p", { class: "row" }, weightsInWords(status), h("button", { onclick: () => stage({ kind: "weights" }, draw) }, "Follow disk sizes")),
-    former.map((node) => h("p", { class: "row" }, h("span", {}, `${node} has left. Keep its disk until `, h("a", { href: "/ui/cluster" }, "the cluster page"), " says that it can be erased."), h("button", { onclick: () => stage({ kind: "join", node }, draw) }, `Add ${node} again`))),
+    former.map((node) => h("p", { class: "row" }, h("span", {}, `${node} has left. `, h("a", { href: "/ui/cluster" }, "The cluster page"), " says whether its disk is still needed."), h("button", { onclick: () => stage({ kind: "join", node }, draw) }, `Add ${node} again`))),
     joins.length > 0 ? h("p", { class: "row" }, joins) : h("p", { class: "soft" }, "To add a node, run ", h("code", {}, "dynafs join-token"), " on a member and ", h("code", {}, "dynafs serve --data DIR --join TOKEN"), " on the new machine. It then appears here."),
   );
 }
@@ -189,8 +224,8 @@ function lossesInWords(losses) {
   });
 }
 
-/** @param {any} plan @param {() => Promise<void>} draw */
-function commitSection(plan, draw) {
+/** @param {any} plan */
+function commitSection(plan) {
   const force = plan.shortages?.length > 0;
   const risk = force ? " The data does not fit below the soft watermark: disks may fill up, and uploads then fail." : "";
   const commit = async () => {
@@ -203,17 +238,13 @@ function commitSection(plan, draw) {
     note("The ring is changing");
     go("/ui/cluster");
   };
-  const cancel = async () => {
-    await call("POST", "/v1/ring/cancel").catch(noteFailure);
-    await draw();
-  };
   const isMoving = plan.step !== "stable";
   return h(
     "section",
     {},
     heading(3, "Begin"),
     isMoving
-      ? h("p", { class: "row" }, "The ring is changing already.", h("button", { onclick: cancel }, "Take it back"))
+      ? h("p", {}, "These changes can begin when the running one has ended.")
       : h("button", { class: "primary", onclick: commit }, force ? "Force the commit…" : "Commit…"),
   );
 }

@@ -7,6 +7,7 @@ import { ago, byName, changeInWords, count, counted, duration, moment, size, sur
 import { icon } from "../icons.js";
 import { noteFailure } from "../notes.js";
 import { follow, onceFor } from "../repeat.js";
+import { takeBack } from "./change.js";
 import { codeSection } from "./coding.js";
 import { disksSection } from "./disks.js";
 import { censusReader, health } from "./health.js";
@@ -40,14 +41,14 @@ export function showCluster({ view, signal }) {
     // What a calm cluster has nothing of is not asked for.
     const [census, transfers, hints, rings] = await Promise.all([
       lastCensus(verdict),
-      status.step === "stable" ? [] : call("GET", "/v1/ring/transfers", { signal }).then(({ nodes }) => nodes),
+      status.step === "stable" ? [] : call("GET", "/v1/ring/transfers", { signal }).then(({ nodes }) => nodes, () => []),
       status.hints ? call("GET", "/v1/hints", { signal }).then((found) => found.hints) : [],
       history(status.version, () => call("GET", "/v1/ring/history", { signal })),
     ]);
     const isAfterRemoval = status.step === "stable" && hasRemoved(status, rings);
     const { former_members: former = [] } = isAfterRemoval ? await call("GET", "/v1/ring/transfers", { signal }).catch(() => ({})) : {};
     const isAnswered = former.length > 0 && verdict.next_step.startsWith("run `dynafs ring transfers --wait` to learn");
-    show = () => redraw(body, health(isAnswered ? { ...verdict, next_step: "see the removed nodes below" } : verdict), removedSection(former), nodesSection(status, transfers), disksSection(verdict), moving(status, transfers), status.coding && codeSection(status.coding), copying(status), upkeep(status, verdict), spaceSection(status, space, reclaimButton(signal, measure)), hintsSection(hints), censusSection(census), historySection(rings));
+    show = () => redraw(body, health(isAnswered ? { ...verdict, next_step: "see the removed nodes below" } : verdict), removedSection(former), nodesSection(status, transfers), disksSection(verdict), moving(status, transfers, draw), status.coding && codeSection(status.coding), copying(status), upkeep(status, verdict), spaceSection(status, space, reclaimButton(signal, measure)), hintsSection(hints), censusSection(census), historySection(rings));
     show();
     // No event reports a change on a removed node, or the progress of an import.
     return verdict.background.length > 0 || Boolean(verdict.import_progress) || former.some((/** @type {{state: string}} */ one) => one.state !== "unknown");
@@ -111,8 +112,8 @@ export function stateInWords(one) {
   return { N: "Up", J: "Joining", L: "Leaving", M: "Up, data is moving" }[one.state[1]] ?? one.state;
 }
 
-/** @param {any} status @param {Incoming[]} incoming */
-function moving(status, incoming) {
+/** @param {any} status @param {Incoming[]} incoming @param {() => Promise<unknown>} draw */
+function moving(status, incoming, draw) {
   if (status.step === "stable") return null;
   const unfinished = incoming.filter((one) => (one.done ?? 0) < one.partitions);
   const rows = unfinished.map((one) => {
@@ -121,12 +122,12 @@ function moving(status, incoming) {
       "li",
       {},
       h("span", {}, one.node),
-      h("progress", { value: one.done ?? 0, max: one.partitions || 1, "aria-label": `Partitions that ${one.node} has` }),
-      h("span", { class: "number soft" }, `${count(one.done ?? 0)} of ${counted(one.partitions, "partition")}, ${size(stored)} stored`),
+      h("progress", { value: one.progress ?? 0, max: 1, "aria-label": `Data that ${one.node} has fetched` }),
+      h("span", { class: "number soft" }, one.done === null ? "does not answer" : `about ${Math.floor(100 * (one.progress ?? 0))} %, ${size(stored)} stored`),
     );
   });
-  const text = rows.length ? "The new replica nodes fetch their data. Objects stay readable and writable." : "All data is in place. The nodes take the new ring into use.";
-  return h("section", {}, h("h2", {}, "Moving to the next ring"), h("p", { class: "soft" }, text), h("ul", { class: "moving" }, rows));
+  const text = status.step === "moving" ? "The new replica nodes fetch their data." : "All data is in place. The nodes take the new ring into use.";
+  return h("section", {}, h("h2", {}, "Moving to the next ring"), h("p", { class: "soft" }, text), h("ul", { class: "moving" }, rows), takeBack(status, draw));
 }
 
 /** @param {{nodes: NodeStatus[]}} status */

@@ -4,7 +4,7 @@ import { h } from "../element.js";
 import { icon } from "../icons.js";
 import { withCode } from "./health.js";
 
-/** @typedef {{node: string, reason: string, can_be_erased: boolean, path: string, host?: string, address?: string}} FormerMember */
+/** @typedef {{node: string, state: string, reason: string, can_be_erased: boolean, path: string, host?: string, address?: string}} FormerMember */
 
 /** @param {any} status @param {{rings: {changes: string[]}[]}} history */
 export function hasRemoved(status, { rings }) {
@@ -17,11 +17,12 @@ export function removedSection(former) {
 }
 
 /** @param {FormerMember} one */
-function formerMemberRow({ node, reason, can_be_erased, path, host, address }) {
+function formerMemberRow({ node, state, reason, can_be_erased, path, host, address }) {
   if (can_be_erased) {
-    const place = [h("strong", {}, host), ` (${address}): `, h("code", {}, path)];
+    const place = [h("strong", {}, host), ` (${address}): `, h("code", {}, path), "Its audit log is not handed over: first copy audit.log* from there, if you need it."];
     return h("li", {}, icon("check"), h("span", {}, `${node} can be stopped, and its data directory can be erased on host `, place));
   }
+  if (state === "stopped") return h("li", {}, icon("check"), h("span", {}, `${node} is outside the ring: ${reason}.`));
   const why = withCode(reason);
   return h("li", { class: "attention" }, icon("warning"), h("span", {}, `${node} is outside the ring, but keep its disk: `, why));
 }

@@ -8,7 +8,7 @@ const RADIUS = 78;
 const WIDTH = 22;
 const GAP = 0.018;
 
-/** @typedef {{node: string, partitions: number, done: number | null}} Incoming one row of /v1/ring/transfers */
+/** @typedef {{node: string, partitions: number, done: number | null, progress?: number}} Incoming one row of /v1/ring/transfers */
 
 /**
  * Return the picture. Screen readers get the table beside it.
@@ -29,7 +29,7 @@ export function ringPicture(nodes, incoming, center, below, zones = zonesOf(node
     if (end > start) group.append(arc(start, end, RADIUS, WIDTH));
     const pulls = incoming.filter((pull) => (one.whole?.nodes ?? [one.node]).includes(pull.node));
     const wanted = pulls.reduce((sum, pull) => sum + pull.partitions, 0);
-    const done = pulls.reduce((sum, pull) => sum + (pull.done ?? 0), 0);
+    const done = pulls.reduce((sum, pull) => sum + pull.partitions * (pull.progress ?? 0), 0);
     if (wanted) group.append(arc(start, start + (end - start) * (done / wanted), RADIUS + 17, 5));
     const middle = (start + end) / 2;
     if (end - start > 0.2) {
