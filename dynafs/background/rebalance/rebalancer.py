@@ -73,7 +73,7 @@ class Rebalancer:
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that ask how far the pull is."""
-        dispatcher.register(ReadPulled, lambda _, request, _body: self.serve(request))
+        dispatcher.register(ReadPulled, lambda _, request, _body: self._answer(request))
 
     def on_peer_up(self) -> None:
         """Run now: the peer may have a newer ring."""
@@ -83,25 +83,28 @@ class Rebalancer:
         """Run now: this node does not vote until the job has recovered the ring state and renewed it."""
         self.job.run_soon()
 
-    def serve(self, request: ReadPulled) -> Answer[Pulled] | Awaitable[Answer[Pulled]]:
+    def serve(self, request: ReadPulled) -> Answer[Pulled]:
         """Return the partitions that this node has pulled for an epoch."""
-        view = self._cluster.view
         done = self._puller.done(request.epoch, request.needed)
-        if done and view.state.joiners and not SAFE_DEFAULTS.is_enabled(view.state):
-            return self._serve_after_joiners(view, request, done)
-        return Answer(Pulled(), packed(done, view.partition_count))
+        return Answer(Pulled(), packed(done, self._cluster.view.partition_count))
 
-    async def _serve_after_joiners(self, view: RingView, request: ReadPulled, done: list[int]) -> Answer[Pulled]:
+    def _answer(self, request: ReadPulled) -> Answer[Pulled] | Awaitable[Answer[Pulled]]:
+        view = self._cluster.view
+        may_have_older_driver = view.state.joiners and not SAFE_DEFAULTS.is_enabled(view.state)
+        return self._serve_after_joiners(view, request) if may_have_older_driver else self.serve(request)
+
+    async def _serve_after_joiners(self, view: RingView, request: ReadPulled) -> Answer[Pulled]:
         """Leave out the partitions that this node keeps and a joining one still lacks.
 
         Until the upgrade is finished, the change may be driven by a node that waits only for those that are up.
         """
         state = view.state
-        kept = set(done).difference(state.gains(self._cluster.me))
+        done = set(self._puller.done(request.epoch, request.needed))
+        kept = done.difference(state.gains(self._cluster.me))
         asked = await self._cluster.ask_all(list(filter(self._cluster.is_up, state.joiners)) if kept else [], request)
         pulled = {node: unpacked(bytes(answer.body)) for node, answer in asked.replies.items()}
         lacking = {one for node in state.joiners for one in set(state.pulls(node)).difference(pulled.get(node, ()))}
-        return Answer(Pulled(), packed(set(done) - (kept & lacking), view.partition_count))
+        return Answer(Pulled(), packed(done - (kept & lacking), view.partition_count))
 
     async def _work(self, job: Job) -> None:
         """Learn the current ring state from peers, and do what it requires of this node."""

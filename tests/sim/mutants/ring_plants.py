@@ -5,7 +5,6 @@ from types import SimpleNamespace
 from typing import Any
 
 from dynafs.admin.self_healing.absences import AbsenceKeeper
-from dynafs.background.rebalance.partition_pull import packed
 from dynafs.background.rebalance.promise_settlement import PromiseSettlement
 from dynafs.background.rebalance.rebalancer import Rebalancer
 from dynafs.background.rejoin.former_records import FormerRecords
@@ -23,8 +22,6 @@ from dynafs.core.ring.placement import _Layout
 from dynafs.core.ring.transition import RingState
 from dynafs.core.ring.view import RingView
 from dynafs.core.ring.votes import is_majority
-from dynafs.core.wire.messages.ring import Pulled
-from dynafs.local.ports import Answer
 
 
 def _read_early(self: RingView, hash_bytes: bytes) -> tuple[str, ...]:
@@ -42,9 +39,9 @@ async def _switch_early(self: Rebalancer, view: RingView, r_min: int, needed: in
     return True
 
 
-async def _report_all_pulled(self: Rebalancer, view, request, done):
+async def _report_all_pulled(self: Rebalancer, view, request):
     """Leave it to the driver of a change to wait for joining nodes."""
-    return Answer(Pulled(), packed(done, view.partition_count))
+    return self.serve(request)
 
 
 def _accept_any_version(self: Fence, ring_version: int) -> None:
