@@ -1,5 +1,6 @@
 /** Changing the ring in three steps: what should change, what that takes, and yes. */
 
+import { mayOperate } from "../access/allowed.js";
 import { ApiError, call } from "../api.js";
 import { fill, h, redraw, setTitle } from "../element.js";
 import { breadcrumb } from "../fields.js";
@@ -63,7 +64,7 @@ export function takeBack(status, draw) {
     await draw().catch(noteFailure);
   };
   if (!status.can_cancel) return h("p", { class: "soft" }, "This change cannot be taken back now.");
-  return h("p", { class: "row" }, "Until its data has moved, this change can be taken back.", h("button", { onclick: cancel }, "Take it back…"));
+  return h("p", { class: "row" }, "Until its data has moved, this change can be taken back.", mayOperate() && h("button", { onclick: cancel }, "Take it back…"));
 }
 
 /** @param {any} json @param {() => Promise<void>} draw */
