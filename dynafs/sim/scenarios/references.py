@@ -3,12 +3,14 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from itertools import permutations
 
 from dynafs.core.files import FileName
 from dynafs.core.files.manifest import split_ids
 from dynafs.core.ring import file_hash
 from dynafs.core.ring.change import Change
 from dynafs.core.ring.transition import Step
+from dynafs.core.ring.view import RingView
 from dynafs.errors import ChunkCorrupt
 from dynafs.sim.assembling import copy
 from dynafs.sim.checks.checkers import Converged, newest_of
@@ -16,6 +18,7 @@ from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.caps import SMALL_MANIFESTS
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import CHUNK_SIZE_BYTES, HEALING
+from dynafs.sim.operators import moved
 from dynafs.sim.run import CONVERGE_MAX_S, wait_for
 from dynafs.sim.scenarios.ring import REPLACED, change, settled
 from dynafs.sim.scenarios.stage import LARGE, MIDDLE, Stage, chunk_count, expect, resume_jobs, scenario, stop_jobs
@@ -120,22 +123,29 @@ async def long_upload_while_the_ring_changes(stage: Stage) -> None:
     resume_jobs(stage)
 
 
-@scenario(WorldOptions(nodes=8, founders=5, r=2, w=3))
+@scenario(WorldOptions(nodes=8, founders=6, r=2, w=3))
 async def owner_misses_a_ring_change(stage: Stage) -> None:
-    """With W = 3, a new owner is down during its ring change and has nothing. It is not enough as the only source of
+    """With W = 3, a member is down while it becomes an owner, and has nothing. It is not enough as the only source of
     the next change, in which the newcomers cannot reach the two other owners."""
     world = stage.world
     # n1 drives both changes, and needs all owners of the bucket's policy for that.
     needed = {"n1", *world.owners(file_hash(FileName("", "demo").key))}
-    first = next(name for name in world.ring_state.nodes if name not in needed)
-    path = next(one for one in map(str, range(100)) if first in stage.owners(one) and "n1" not in stage.owners(one))
+    spare = [name for name in world.ring_state.nodes if name not in needed]
+    without = {name: RingView(moved(world.ring_state, Change("leave", name)).advanced()) for name in spare}
+    first, absent, path = next(
+        (first, absent, path)
+        for path in map(str, range(1000))
+        for first, absent in permutations(spare, 2)
+        if "n1" not in stage.owners(path)
+        and {*without[first].readers(file_hash(FileName("demo", path).key))} ^ {*stage.owners(path)} == {first, absent}
+    )
     second, third = (name for name in stage.owners(path) if name != first)
     expect(await stage.put("n1", path, "v"), "a write fails")
-    world.kill("n6")
+    world.kill(absent)
     stop_jobs(stage, "walk", "anti-entropy", "handoff")
-    await change(stage, Change("replace", first, by="n6"))
+    await change(stage, Change("leave", first))
     await settled(stage)
-    world.start("n6")
+    world.start(absent)
     stop_jobs(stage, "walk", "anti-entropy", "handoff")
     await world.wait_connected()
     await settled(stage)
