@@ -302,12 +302,14 @@ class Place:
     def _prefixes(self, key: AccessKey, action: Action, top: str) -> list[str]:
         """Return prefixes below `top` that policies may treat differently. A wildcard stands for some name."""
         user = facts_of(key, Request(action)).user
-        texts = {"*"}
+        texts = set()
         for policy in filter(None, (key.parsed_policy, limit_of(key), self.rules.policy)):
             for one in (*policy.allows.get(action, ()), *policy.denies.get(action, ())):
-                texts.update(
-                    substituted(text, user) for test in one.conditions if test.key == _PREFIX for text in test.texts
-                )
+                for test in one.conditions:
+                    if test.key == _PREFIX:
+                        texts |= {substituted(text, user) for text in test.texts}
+                        if one.is_deny or test.operator.is_negated or test.operator.base == "Null":
+                            texts.add("*")  # what it does not name may be allowed
         rests = {rest for text in texts for rest in rests_after(text, top)}
         return sorted({top + one for rest in rests for one in (rest, rest.rstrip("*"))} - {top})
 
@@ -341,7 +343,7 @@ class Place:
         place = spot.pattern or f"{self.bucket}/{spot.path}"
         is_partial = spot.path != self.path or bool(spot.pattern) or spot.is_file != self._whole.is_file
         way = structs.replace(door.way, by=by, place=place, is_partial=is_partial)
-        for one in doubts:
+        for one in filter(any, doubts):
             way = structs.replace(
                 way,
                 is_partial=way.is_partial or one.is_partial,
