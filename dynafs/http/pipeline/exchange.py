@@ -220,7 +220,9 @@ class Exchange:
         AUTHOR.set(author_of(key) if isinstance(key, DerivedKey) else _plain_author(key.id))
         if not is_limited:
             return
-        if isinstance(key, DerivedKey):
+        if caller.link is not None:
+            self._key_usage.note(caller.link.id)
+        elif isinstance(key, DerivedKey):
             for key_id in key.used_ids:
                 self._key_usage.note(key_id)
         elif caller.has_own_key:

@@ -69,12 +69,13 @@ class AccessSurvey(NamedTuple):
         token = [one for one in place.ways_of(ROOT_KEY) if one.source == "token"]
         if not self.needs_key:
             public += [structs.replace(one, by="this node having no http.token") for one in token]
-        found = [_with_use(Accessor(ANONYMOUS_ID, "public", public), 0, uses)]
+        found = [_with_use(Accessor(ANONYMOUS_ID, "public", public), AnonymousRecord(), uses)]
         for link in filter(place.overlaps, roster.named(LinkRecord).values()):
             await next_turn()
             if maker := (await self.standing(link))[0]:
+                ways = place.ways_of_link(link, maker)
                 found.append(
-                    Accessor(link.name, "link", place.ways_of_link(link, maker), "", link.maker, link.expires_unix_ms)
+                    _with_use(Accessor(link.name, "link", ways, "", link.maker, link.expires_unix_ms), link, uses)
                 )
         found += [Accessor(ROOT_KEY.id, "token", token)] if self.needs_key else []
         roster = without_unrelated(roster, bucket)
@@ -85,7 +86,7 @@ class AccessSurvey(NamedTuple):
                 if key and not key.is_anonymous and not key.rejection(place.now_ms):
                     ways = place.ways_of(key)
                     if ways and not self.keys.is_unreadable(record):
-                        found.append(_with_use(_accessor(record, key, ways), record.created_unix_ms, uses))
+                        found.append(_with_use(_accessor(record, key, ways), record, uses))
         if uses.unheard:
             notes.append(f"last uses leave out the requests to {short_name_list(uses.unheard)}, which did not answer")
         return Accessors(bucket, place.path, [one for one in found if one.ways], notes)
@@ -142,8 +143,9 @@ def _accessor(record: KeyRecord, key: AccessKey, ways: list[Way]) -> Accessor:
     return Accessor(record.id, "role" if key.is_role else "user", ways, record.name, "", key.expires_unix_ms)
 
 
-def _with_use(accessor: Accessor, created_ms: int, uses: KeyUses) -> Accessor:
+def _with_use(accessor: Accessor, record: KeyRecord | LinkRecord, uses: KeyUses) -> Accessor:
+    created_ms = record.created_unix_ms
     # An earlier use was that of another key with this id.
-    if (last_ms := uses.last_unix_ms.get(accessor.id, -1)) >= created_ms:
+    if (last_ms := uses.last_unix_ms.get(record.id, -1)) >= created_ms:
         return structs.replace(accessor, last_used_unix_ms=last_ms)
     return structs.replace(accessor, unused_since_unix_ms=max(uses.since_unix_ms, created_ms))

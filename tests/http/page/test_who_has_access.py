@@ -98,6 +98,17 @@ async def test_groups_policies_and_conditions_are_listed_a_page_at_a_time(open_p
         await api(page, "DELETE", "named-policies/crowd-reads")
 
 
+async def test_a_folder_with_a_link_is_not_called_private(open_page, expect, store):
+    page = await open_page("/healthz")
+    await store(page, "linked/out/a.txt", "a")
+    link = await api(page, "POST", "links", {"bucket": "linked", "folder": "out/"})
+    await expect(await open_access(page, "linked/")).to_have_text("Shared by link")
+    row = page.locator(".grantees > li", has_text=f"Link {link['id']}")
+    await expect(row).to_contain_text("list and download in linked/out/ by a link from token")
+    await api(page, "DELETE", f"links/{link['id']}")
+    await expect(await open_access(page, "linked/")).to_have_text("Private")
+
+
 async def test_no_verdict_is_shown_without_an_answer(open_page, expect, store):
     page = await open_page("/healthz", expected=("status of 409",))
     await store(page, "unanswered/a.txt", "a")

@@ -107,6 +107,29 @@ async def test_uses_at_other_nodes_count_and_so_do_public_downloads(tmp_path):
         assert "n2, which did not answer" in (await client.who(bucket)).notes[0]
 
 
+async def test_a_link_is_listed_while_it_admits_visitors_whose_visits_are_its_own_uses(deployment):
+    bucket, client = await deployment.bucket(), deployment.admin.client
+    user = await deployment.user({bucket: ["get", "list"]})
+    await client.put(bucket, "out/a", b"a")
+    link = await user.client.create_link(bucket, "out/")
+    path, _, secret = link.url.partition("#")
+
+    async def visit():
+        async with ClientSession(deployment.url, headers={"Authorization": f"Bearer {secret}"}) as visitor:
+            status = (await visitor.get(f"{path}/list")).status
+        return status, {one.id: one for one in (await client.who(bucket)).accessors}
+
+    before = {one.id: one for one in (await client.who(bucket)).accessors}
+    assert not before[link.id].last_used_unix_ms
+    status, after = await visit()
+    assert (status, after[link.id].kind, after[link.id].parent) == (200, "link", user.key_id)
+    assert after[link.id].last_used_unix_ms
+    assert after[user.key_id] == before[user.key_id]
+    await client.deny_key(user.key_id, KeyGrant(("list",), bucket))
+    status, after = await visit()
+    assert (status, link.id in after) == (401, False)
+
+
 async def test_a_node_without_a_token_is_open_to_everyone(tmp_path):
     cluster = LocalCluster(tmp_path, 1, 1, 1, 1)
     await cluster.launch("n1")

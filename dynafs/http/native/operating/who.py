@@ -1,10 +1,12 @@
 """Who has access to a place. The answer names keys, groups and statements, so only operators may ask."""
 
+from functools import partial
 from typing import Annotated
 
 import msgspec
 from aiohttp import web
 
+from dynafs.http.access.visitors import standing
 from dynafs.http.responses import json_response
 from dynafs.http.routing.route import Call
 from dynafs.objects.gateway.public import PublicGateway
@@ -30,7 +32,7 @@ class WhoRoutes:
             services.gateway,
             PublicGateway(services.access_keys, services.bucket_settings, services.gateway, services.clock),
             services.clock,
-            services.links.standing,
+            partial(standing, services),
             needs_key=bool(services.settings.http.token),
         )
 
