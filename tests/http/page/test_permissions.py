@@ -67,6 +67,10 @@ async def test_an_operator_by_single_sign_on_is_offered_only_to_take_away(provid
     await expect(page.get_by_role("dialog")).to_contain_text("Lock yourself out?")
     offered.update(await buttons(page, "/ui/credentials?key=seen-by-sso", "None yet"))
     assert offered - {""} == {"Check", "Credentials", "Disable", "Log out a user…"}
+    await page.goto("/ui/files/people/alice/")
+    await press(page, "Access", "Change…")
+    await expect(page.get_by_role("radio")).to_have_count(1)
+    await expect(page.locator("button", has_text="Allow a key")).to_have_count(0)
 
 
 async def test_an_operator_confirms_the_loss_of_her_own_operate(open_page, expect):

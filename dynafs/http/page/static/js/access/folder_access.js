@@ -8,6 +8,7 @@ import { counted } from "../format.js";
 import { icon } from "../icons.js";
 import { ask, command, noteFailure } from "../notes.js";
 import { ignoredAclsWarning } from "./acls.js";
+import { mayManageKeys } from "./allowed.js";
 import { checkAccess } from "./check.js";
 import { ANONYMOUS, changeGrant, keyOptions, rightBoxes, scopeOf } from "./grants.js";
 import { accessorList, publicWays, verbsOf, wayInWords, whoHasAccess } from "./who.js";
@@ -82,7 +83,8 @@ async function choosePublic(found) {
   const isTrue = Object.hasOwn(LEVEL_ACTIONS, level) && !beyond(found, level);
   const other = isTrue ? [] : [["unchanged", "Unchanged", beyond(found, "") || `Everyone has the permissions ${held.join(", ")}.`]];
   const current = isTrue ? level : "unchanged";
-  const options = [...PUBLIC_LEVELS, ...other].map(([value, title, text]) => choice(h("input", { type: "radio", name: "level", value, checked: value === current, autofocus: value === current }), title, text));
+  const offered = PUBLIC_LEVELS.filter(([value]) => !value || value === current || mayManageKeys());
+  const options = [...offered, ...other].map(([value, title, text]) => choice(h("input", { type: "radio", name: "level", value, checked: value === current, autofocus: value === current }), title, text));
   const levels = h("fieldset", { class: "choices" }, h("legend", {}, "This includes subfolders. Links, the bucket's policy and the ACLs of objects stay as they are."), options);
   const read = async () => {
     const { value } = /** @type {HTMLInputElement} */ (levels.querySelector("input:checked"));
@@ -109,7 +111,7 @@ async function choosePublic(found) {
 /** @param {Accessors} found @param {() => Promise<void>} onchanged */
 function keysSection(found, onchanged) {
   const { bucket, path } = found;
-  const allow = h("button", { type: "button", onclick: () => allKeys().then((keys) => allowKey(keys, bucket, path)).then(onchanged, noteFailure) }, icon("add"), "Allow a key…");
+  const allow = mayManageKeys() && h("button", { type: "button", onclick: () => allKeys().then((keys) => allowKey(keys, bucket, path)).then(onchanged, noteFailure) }, icon("add"), "Allow a key…");
   const check = h("button", { type: "button", onclick: () => allKeys().then((keys) => checkAccess(keys, ANONYMOUS, `${bucket}/${path}`), noteFailure) }, "Check access…");
   return h("section", {}, h("header", {}, h("h2", {}, "Who has access"), check, allow), accessorList(found, onchanged));
 }
