@@ -244,6 +244,17 @@ async def test_an_upload_that_breaks_off_gives_its_room_back(deployment):
     assert await stored(deployment, bucket) == {"top/out/a": LARGE}
 
 
+async def test_two_visitors_who_send_one_name_at_once_both_succeed(deployment):
+    admin, bucket = deployment.admin.client, await deployment.bucket()
+    slow = await visit(deployment, admin, bucket, upload_bytes=2 * len(LARGE))
+    upload = SlowUpload(deployment, slow, "a")
+    await until(upload.used_bytes)
+    assert (await Visitor(deployment.url, slow.link.url).put("a", b"quick")).status == 204
+    upload.go_on.set()
+    assert (await upload.task).status == 204
+    assert list((await stored(deployment, bucket)).values()) == [LARGE, b"quick"]
+
+
 async def test_a_file_that_appears_during_an_upload_is_not_replaced(deployment, monkeypatch):
     bucket = await deployment.bucket()
     visitor = await visit(deployment, deployment.admin.client, bucket, upload_bytes=len(LARGE))
@@ -493,6 +504,7 @@ async def test_time_ends_links_and_a_browser_is_told_so_in_words(own_deployment,
 
     let_time_pass(monkeypatch, deployment.cluster, 8 * DAY_S * 1000)
     assert [await one.open() for one in (brief, long, demoted)] == [401, 200, 401]
+    assert [one.id for one in (await admin.who(bucket)).accessors if one.kind == "link"] == [long.link.id]
     page = await brief.get("a.txt", headers=BROWSER)
     assert (page.headers["Content-Type"][:9], b"This link has expired" in page.body) == ("text/html", True)
     async with ClientSession(deployment.url) as http:
