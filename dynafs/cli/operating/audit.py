@@ -1,6 +1,7 @@
 """`dynafs audit`: who did what, by the logs of all nodes."""
 
 from collections.abc import Iterable
+from functools import partial
 from typing import Annotated
 
 import typer
@@ -16,6 +17,7 @@ from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail
 from dynafs.cli.targets import bucket_alone, path_argument
 from dynafs.cli.terminal import err, out, print_text, shown
 from dynafs.client import DynafsClient
+from dynafs.errors import ServerRefused
 
 _HEADINGS = ("time", "node", "key", "client", "operation", "class", "object", "result")
 #: A longer cell shifts the rest of its row only.
@@ -52,18 +54,15 @@ def audit(
     if target is not None and bucket:
         fail("name the bucket as an argument or with --bucket, not both", EXIT_USAGE)
     name = "" if prefix else target or ""
-    bucket, _, path = ("" if name else target or bucket).partition("/")
+    bucket, _, path = (target or bucket).partition("/")
     if path.endswith("/"):
         prefix = path + prefix
         path = ""
 
     async def search(client: DynafsClient) -> AuditPage:
         with waiting_bar("searching") as update:
-            return await client.audit(
-                bucket,
-                path,
-                name=name,
-                prefix=prefix,
+            ask = partial(
+                client.audit,
                 key=key,
                 operation=",".join(operations or ()),
                 client=address,
@@ -73,6 +72,14 @@ def audit(
                 cursor=after,
                 on_progress=lambda page: update(f"searching: {len(page.matches):,} found", None),
             )
+            if name:
+                try:
+                    return await ask(name=name)
+                except ServerRefused as error:
+                    # A node of the previous release takes only a bucket with an exact path or prefix.
+                    if "*" in name or error.evidence.get("field") != "name":
+                        raise
+            return await ask(bucket, path, prefix=prefix)
 
     found = connection.talk(search)
     connection.show(found, _print_result)

@@ -42,7 +42,7 @@ OTHER_COMMANDS = """
     ring status, ring history, ring locate $B/d/a, ring plan, ring transfers, ring throttle 0,
     group create $B-staff, group add $B-staff $B, group attach $B-staff readonly, group list, group show $B-staff,
     named-policy show readonly, key attach $B readonly, key allow $B self-service, key disable $B, key enable $B,
-    account list, space orphans"""
+    account list, space orphans, audit $B, audit $B/d/, audit $B/d/a"""
 #: {address: what stands there when the view is drawn}
 VIEWS = {
     "files/": ".bucket", "files/$B/": ".grid-row", "buckets/$B": ".settings", "cluster": ".health",
