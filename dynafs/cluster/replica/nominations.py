@@ -18,9 +18,9 @@ from dynafs.local.storage.index.nominees import Nominee, scan_nominees
 
 #: Rows of one turn, which takes a few milliseconds.
 SLICE_ROWS = 1024
-#: A step begins no further slice after so many rows, or after this time.
+#: A step begins no further slice after so many rows, or after this time. A longer one would count as late.
 STEP_ROWS = 32 * SLICE_ROWS
-STEP_S = 0.1
+STEP_S = 0.05
 
 
 class NominationService:

@@ -11,6 +11,7 @@ every character is looked at once (Baeza-Yates and Gonnet's shift-and, 1992).
 import re
 import unicodedata
 from bisect import bisect_right
+from collections.abc import Sequence
 from functools import lru_cache
 
 PATTERN_LENGTH_MAX = 1024
@@ -50,15 +51,21 @@ class NamePattern:
             for number in range(bisect_right(self._cuts, low), bisect_right(self._cuts, stop)):
                 self._masks[number] |= bit
         plain = "".join(piece if len(piece) == 1 and piece not in "*?" else "/" for piece in pieces)
-        #: what every match contains, which rules out most names at once
+        #: the longest text that every match contains
         self._needle = max(plain.split("/"), key=len)
+
+    def candidates(self, keys: Sequence[bytes]) -> list[int]:
+        """Return the positions of the keys that may match, at a small part of the cost. Each has a path in UTF-8."""
+        needle = self._needle
+        if self._ignores_case:
+            return [number for number, key in enumerate(keys) if needle in _folded(key.decode())]
+        encoded = needle.encode()
+        return [number for number, key in enumerate(keys) if key.find(encoded) >= 0]
 
     def matches(self, path: str) -> bool:
         """Return whether an object's path matches. The marker of a folder matches by the folder's name."""
         if self._ignores_case:
             path = _folded(path)
-        if self._needle not in path:
-            return False
         state = 1
         folders = 0
         for char in "/" + (path if self._is_of_path else path.removesuffix("/").rpartition("/")[2]):

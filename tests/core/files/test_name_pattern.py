@@ -16,7 +16,9 @@ PARTS = {"a": "a", "b": "b", "/": "/", "?": "[^/]", "[a-b]": "[ab]", "[!a]": "[^
 
 
 def matches(pattern, path, *, ignores_case=False):
-    return NamePattern(pattern, ignores_case=ignores_case).matches(path)
+    compiled = NamePattern(pattern, ignores_case=ignores_case)
+    assert compiled.candidates([path.encode()]) or not compiled.matches(path)
+    return compiled.matches(path)
 
 
 @pytest.mark.parametrize(

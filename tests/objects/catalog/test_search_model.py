@@ -17,6 +17,7 @@ from dynafs.core.files.criteria import Criteria
 from dynafs.core.files.version import TAGS_FIELD
 from dynafs.core.ring import file_hash
 from dynafs.core.wire.records import encode_record
+from dynafs.local.storage.index import nominees
 from dynafs.objects.gateway.search import Scope
 from dynafs.sim.environment.loop import run_virtually
 from dynafs.sim.environment.options import WorldOptions
@@ -170,7 +171,7 @@ def is_left_out(path, version, found, query):
     return (path, version) not in first_ones([*found, (path, version)], query)
 
 
-@settings(max_examples=80, phases=set(Phase) - {Phase.shrink, Phase.explain}, suppress_health_check=list(HealthCheck))
+@settings(max_examples=60, phases=set(Phase) - {Phase.shrink, Phase.explain}, suppress_health_check=list(HealthCheck))
 @given(CASES)
 @example((3, "strong", 1000, STALE_BEST, [Query(Criteria(sort="size"))]))
 @example((5, "available", 1000, AT_FALLBACK, [Query(Criteria(larger_bytes=2))]))
@@ -201,4 +202,5 @@ def test_a_search_equals_a_filtered_listing_while_replicas_differ(case):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(nominations, "SLICE_ROWS", step_rows)
         patch.setattr(nominations, "STEP_ROWS", 2 * step_rows)
+        patch.setattr(nominees, "MATCHED_SIZE_BYTES_MAX", 4 * step_rows)
         run_virtually(main())

@@ -4,11 +4,16 @@ from bisect import bisect_right
 from itertools import islice
 from typing import NamedTuple
 
+from dynafs.core.files.criteria import Criteria
+from dynafs.core.files.name_pattern import name_pattern
 from dynafs.core.wire.messages.search import Nominate
 from dynafs.core.wire.records import check_rows, versions_of_each
 from dynafs.local.storage.disk import Index
 from dynafs.local.storage.index.scans import LAST
 from dynafs.local.storage.index.stored import decode_stored
+
+#: A scan ends early when the names that a pattern had to read have this size, so that long names take no longer turns.
+MATCHED_SIZE_BYTES_MAX = 64 << 10
 
 
 class Nominee(NamedTuple):
@@ -34,11 +39,10 @@ def scan_nominees(index: Index, request: Nominate, after: str, limit: int) -> tu
     start = max(prefix, after.encode() + b"\1" if after else b"")
     rows = list(islice(index.scan_in_bulk("live", base + start), limit))
     del rows[bisect_right(rows, (base + prefix + LAST,)) :]
-    offset = len(base)
-    paths = [key[offset:].decode().partition("\0")[0] for key, _ in rows]
+    is_end = len(rows) < limit
     criteria = request.criteria
-    is_named = criteria.name_test()
-    numbers = [number for number, path in enumerate(paths) if is_named(path)]
+    paths, count = _named(rows, len(base), criteria)
+    numbers = list(paths)
     named = [rows[number][1] for number in numbers]
     decode_stored("record", check_rows, named)
     if criteria.is_by_name and criteria.sort is None:
@@ -53,4 +57,25 @@ def scan_nominees(index: Index, request: Nominate, after: str, limit: int) -> tu
         ]
     if request.worst is not None:
         found = [one for one in found if one[:2] <= request.worst]
-    return found, paths[-1] if len(rows) == limit else None, len(rows)
+    return found, None if is_end and count == len(rows) else _path_in(rows[count - 1][0], len(base)), count
+
+
+def _named(rows: list[tuple[bytes, bytes]], offset: int, criteria: Criteria) -> tuple[dict[int, str], int]:
+    """Return the paths that match by the numbers of their rows, and how many of the rows that has covered."""
+    if not criteria.name:
+        return {number: _path_in(key, offset) for number, (key, _) in enumerate(rows)}, len(rows)
+    pattern = name_pattern(criteria.name, ignores_case=criteria.ignore_case)
+    paths = {}
+    room_bytes = MATCHED_SIZE_BYTES_MAX
+    for number in pattern.candidates([key for key, _ in rows]):
+        if room_bytes <= 0:
+            return paths, number
+        path = _path_in(rows[number][0], offset)
+        room_bytes -= len(path)
+        if pattern.matches(path):
+            paths[number] = path
+    return paths, len(rows)
+
+
+def _path_in(key: bytes, offset: int) -> str:
+    return key[offset:].decode().partition("\0")[0]
