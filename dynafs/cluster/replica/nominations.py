@@ -7,6 +7,7 @@ followed by a pause as long. A reply covers what one short step has reached, so 
 """
 
 import asyncio
+from collections.abc import Awaitable
 
 import msgspec
 
@@ -32,16 +33,19 @@ class NominationService:
         self._clock = clock
         self._dispatcher = dispatcher
         self._turn = asyncio.Lock()
-        #: the dispatcher's count after the last slice, plus the steps that have begun since
+        #: what the dispatcher's count would be if only searches had come since the current slice began
         self._known_count = 0
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handler for searches."""
         dispatcher.register(Nominate, lambda _, request, _body: self.nominate(request))
 
-    async def nominate(self, request: Nominate) -> Answer[Nominees]:
+    def nominate(self, request: Nominate) -> Awaitable[Answer[Nominees]]:
         """Carry out one step. Raises ReplicaIncomplete, RingOutdated, RingBehind, StoreCorrupt."""
-        self._known_count += 1
+        self._known_count = self._known_count + 1 if self._turn.locked() else self._dispatcher.count
+        return self._step(request)
+
+    async def _step(self, request: Nominate) -> Answer[Nominees]:
         self._fence.check_all_held()
         self._fence.check(request.ring_version)
         ends_s = self._clock.monotonic_s() + STEP_S

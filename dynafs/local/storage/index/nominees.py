@@ -65,7 +65,7 @@ def _named(rows: list[tuple[bytes, bytes]], offset: int, criteria: Criteria) -> 
     if not criteria.name:
         return {number: _path_in(key, offset) for number, (key, _) in enumerate(rows)}, len(rows)
     pattern = name_pattern(criteria.name, ignores_case=criteria.ignore_case)
-    paths = {}
+    paths: dict[int, str] = {}
     room_bytes = MATCHED_SIZE_BYTES_MAX
     for number in pattern.candidates([key for key, _ in rows]):
         if room_bytes <= 0:
