@@ -119,6 +119,7 @@ async def test_folder_is_restored_to_a_point_in_time_and_back(open_page, expect,
     with zipfile.ZipFile(await download(page)) as archive:
         assert [archive.read(name) for name in archive.namelist()] == [b"good", b"good"]
 
+    await page.keyboard.press("Escape")
     await press(page, "Restore folder…", "Preview")
     await expect(page.get_by_role("dialog")).to_contain_text(re.compile(r"2 objects will be restored.*deletedin/new"))
     assert await contents(page, "past") == damaged
