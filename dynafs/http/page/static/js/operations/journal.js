@@ -98,7 +98,7 @@ export function refuseConflicts(names, self) {
   const refusal = (/** @type {string} */ text) => new ApiError(`Nothing was changed. ${text}`, 0, "conflict");
   for (const order of orders().filter((one) => one.id === self?.id || overlap(names, one.names))) {
     if (isRunning(order)) throw refusal(`${order.title} is still under way here. Wait for it, or stop it.`);
-    if (order.holdsNames && order.id !== self?.id) throw refusal(`${order.title} is not finished here. Continue or discard it first.`);
+    if (order.holdsNames && order.id !== self?.id) throw refusal(`${order.title} is not finished here. Continue or dismiss it first.`);
   }
   if (self && overlap(names, uploadNames())) throw refusal("Uploads are still under way here. Wait for them, or cancel them.");
 }

@@ -133,6 +133,6 @@ export function operationLines() {
     }
     if (isRunning(order)) return line("in another tab");
     const show = h("button", { onclick: () => showLeft(order).catch(noteFailure) }, "Show what is left");
-    return line("not finished", show, h("button", { onclick: () => end(order, true), title: "Leave the rest as it is" }, "Discard"));
+    return line("not finished", show, h("button", { onclick: () => end(order, true), title: "Leave the rest as it is" }, "Dismiss"));
   });
 }

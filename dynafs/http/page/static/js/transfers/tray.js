@@ -1,6 +1,6 @@
 /** What is on its way: a line at the bottom of every view, and the list of all transfers. */
 
-import { call } from "../api.js";
+import { call, sentence } from "../api.js";
 import { fill, h, redraw, setTitle } from "../element.js";
 import { count, counted, duration, size } from "../format.js";
 import { icon } from "../icons.js";
@@ -30,11 +30,12 @@ export function showTray(shell, transfers) {
 /** It stays until the uploads are tried again or given up. @param {Transfers} transfers */
 function failures(transfers) {
   const { failed } = transfers;
-  const [{ file, problem }] = failed;
+  const [{ file }] = failed;
+  const problem = sentence(failed[0].problem);
   const text = failed.length === 1 ? `“${file.name}” was not uploaded. ${problem}` : `${counted(failed.length, "file")} were not uploaded. “${file.name}”: ${problem}`;
   const retry = h("button", { onclick: () => failed.forEach((one) => transfers.retry(one)) }, "Try again");
-  const discard = h("button", { onclick: () => failed.forEach((one) => transfers.cancel(one)) }, "Discard");
-  return h("div", { class: "summary operation", "data-key": "failed" }, h("a", { class: "bad", href: "/ui/transfers" }, text), retry, discard);
+  const dismiss = h("button", { onclick: () => failed.forEach((one) => transfers.cancel(one)) }, "Dismiss");
+  return h("div", { class: "summary operation", "data-key": "failed" }, h("a", { class: "bad", href: "/ui/transfers" }, text), retry, dismiss);
 }
 
 /** @param {Context} context */
