@@ -231,6 +231,26 @@ async def test_move_loses_no_concurrent_version(cluster, own_bucket, session) ->
             assert response.status == status
 
 
+@shares_cluster
+async def test_context_star_replaces_all_siblings(cluster, own_bucket, session) -> None:
+    url, policy = cluster.file_url(f"{own_bucket}/a"), {"consistency": "available", "conflict": "keep-both"}
+    async with session.put(f"{cluster.url()}/v1/buckets/{own_bucket}", json=policy) as response:
+        assert response.status == 201
+    for headers, status in (({}, 200), ({}, 300), ({"X-Dynafs-Context": "*"}, 200)):
+        async with session.put(url, data=random.randbytes(8), headers=headers) as response:
+            assert response.status == 201
+        async with session.get(url) as response:
+            assert response.status == status
+
+
+@shares_cluster
+async def test_bucket_that_must_be_new_is_made_only_once(cluster, own_bucket, session) -> None:
+    new = {"If-None-Match": "*"}
+    for headers, status in (({"If-Match": "*"}, 400), (new, 201), (new, 409), ({}, 201)):
+        async with session.put(f"{cluster.url()}/v1/buckets/{own_bucket}", json={}, headers=headers) as response:
+            assert response.status == status
+
+
 async def test_forgotten_uploads_expire(cluster, session, bucket, monkeypatch) -> None:
     """A week after their last part, on whichever node owns them."""
     upload = await begin(session, cluster.url(), "a")

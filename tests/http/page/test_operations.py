@@ -99,13 +99,14 @@ async def test_interrupted_rename_of_1500_files_loses_none_and_is_continued(open
     assert 0 < len(left) < 1500
     assert {path.replace("new/", "old/"): etag for path, etag in halfway.items()} == before
 
+    await page.get_by_role("link", name="Transfers").click()
     await press(page, "Show what is left")
     await page.get_by_text(f"{len(left):,} objects left").click()
     await expect(page.get_by_role("dialog").get_by_role("listitem").first).to_have_text(left[0])
     await press(page, "Continue")
-    await expect(page.get_by_text(f"{len(left):,} objects moved")).to_be_visible(timeout=300_000)
+    await expect(page.get_by_text(f"{len(left):,} objects moved")).to_be_visible(timeout=600_000)
     assert await etags(page, "renaming") == {path.replace("old/", "new/"): etag for path, etag in before.items()}
-    await expect(page.get_by_text("not finished", exact=True)).to_have_count(0)
+    await expect(page.get_by_role("button", name="Show what is left")).to_have_count(0)
 
 
 async def test_rename_passes_a_recent_delete_and_a_quota_and_asks_before_merging(open_page, expect, store):

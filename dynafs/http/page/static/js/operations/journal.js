@@ -12,7 +12,7 @@ import { ApiError, ROOT } from "../api.js";
  *
  * @template [T=any]
  * @typedef {object} Order
- * @property {string} id @property {string} kind @property {string} owner the key that has given it
+ * @property {string} id @property {string} kind @property {string} keyId the key that has given it
  * @property {string} title like "Moving “a” to b"
  * @property {string[]} names the objects and folders that it works on, as BUCKET/PATH
  * @property {boolean} [holdsNames] whether they stay guarded while it is interrupted
@@ -31,7 +31,7 @@ const own = new Map();
 const running = new Set();
 /** @type {Order[]} */
 let stored = [];
-let owner = "";
+let keyId = "";
 /** @type {() => string[]} */
 let uploadNames = () => [];
 
@@ -40,7 +40,7 @@ export const journal = new EventTarget();
 
 /** @param {string} key the id of the session's key @param {() => string[]} uploads returns the names that are being uploaded */
 export function openJournal(key, uploads) {
-  [owner, uploadNames] = [key, uploads];
+  [keyId, uploadNames] = [key, uploads];
   addEventListener("storage", (event) => (event.key?.startsWith(ALIVE) ? journal.dispatchEvent(new Event("change")) : load()));
   addEventListener("pagehide", () => running.forEach((id) => localStorage.removeItem(ALIVE + id)));
   setInterval(renew, RENEW_MS);
@@ -69,14 +69,14 @@ function store(key, value) {
 }
 
 /** @returns {Order[]} */
-export const orders = () => [...own.values(), ...stored.filter((one) => one.owner === owner && !own.has(one.id))];
+export const orders = () => [...own.values(), ...stored.filter((one) => one.keyId === keyId && !own.has(one.id))];
 
 /** In any tab. @param {Order} order */
 export const isRunning = ({ id }) => running.has(id) || Date.now() - Number(localStorage.getItem(ALIVE + id)) < ALIVE_MS;
 
 /** @param {Order} order */
 export function begin(order) {
-  order.owner = owner;
+  order.keyId = keyId;
   own.set(order.id, order);
   running.add(order.id);
   renew();

@@ -46,7 +46,7 @@ askBeforeLeaving(() => [...runs.values()].filter((run) => !run.problem).map((run
 /** @template T @param {string} name @param {Kind<T>} kind @returns {(order: Pick<Order<T>, "title" | "names" | "holdsNames" | "job">) => Promise<void>} starts one */
 export function operation(name, kind) {
   kinds.set(name, kind);
-  return (order) => operate({ ...order, id: newRequestKey(), kind: name, owner: "" }, false);
+  return (order) => operate({ ...order, id: newRequestKey(), kind: name, keyId: "" }, false);
 }
 
 const kindOf = (/** @type {Order} */ order) => /** @type {Kind<any>} */ (kinds.get(order.kind));
