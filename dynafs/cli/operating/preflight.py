@@ -56,7 +56,7 @@ async def preflight(
         err.warn("no other node can take over: requests will fail during the restart")
     elif reasons and not is_forced:
         raise RestartRefused(
-            [*reasons, "all other checks have passed; --force restarts, and lets requests fail meanwhile"]
+            [*reasons, "all other checks have passed; force the restart (--force) to let requests fail meanwhile"]
         )
     elif reasons:
         err.warn(f"requests will fail during the restart: {reasons[0]}")

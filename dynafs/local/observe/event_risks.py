@@ -96,7 +96,7 @@ NO_RISK = {
     "peer.reply_dropped": "the peer gets an error, and counts no reply",
     "prompt.unavailable": "it concerns `dynafs attach`",
     "ring.chosen": "it ends a problem",
-    "ring.join_given_up": "the old owners have kept all data",
+    "ring.join_given_up": "the members have kept all data",
     "ring.merged": "it has been repaired",
     "seed.unanswered": "a seed only helps to find the members, whose absence is reported",
     "status.not_sent": "the message is retried; see `dynafs target list`",

@@ -62,7 +62,7 @@ async def test_only_node_needs_no_force_while_it_can_go_back_to_the_last_release
 async def test_two_nodes_need_each_other(nodes):
     said = await run(nodes, CHECK, code=2)
     assert "too few replicas available" in said
-    assert "--force restarts" in said
+    assert "force the restart (--force)" in said
     before = await starts(nodes)
     assert "requests will fail" in await run(nodes, "cluster restart --rolling --force --yes")
     assert all(started != before[node] for node, started in (await starts(nodes)).items())
