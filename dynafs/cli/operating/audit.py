@@ -1,6 +1,7 @@
 """`dynafs audit`: who did what, by the logs of all nodes."""
 
 from collections.abc import Iterable
+from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Annotated
 
@@ -72,14 +73,7 @@ def audit(
                 cursor=after,
                 on_progress=lambda page: update(f"searching: {len(page.matches):,} found", None),
             )
-            if name:
-                try:
-                    return await ask(name=name)
-                except ServerRefused as error:
-                    # A node of the previous release takes only a bucket with an exact path or prefix.
-                    if "*" in name or error.evidence.get("field") != "name":
-                        raise
-            return await ask(bucket, path, prefix=prefix)
+            return await _search(ask, name, bucket, path, prefix)
 
     found = connection.talk(search)
     connection.show(found, _print_result)
@@ -89,6 +83,19 @@ def audit(
         err.warn(text)
     if found.silent or (found.warnings and not found.matches):
         raise typer.Exit(EXIT_REFUSED)
+
+
+async def _search(
+    ask: Callable[..., Awaitable[AuditPage]], name: str, bucket: str, path: str, prefix: str
+) -> AuditPage:
+    """Search by a name if there is one. A node of the previous release takes only an exact path or prefix."""
+    if name:
+        try:
+            return await ask(name=name)
+        except ServerRefused as error:
+            if "*" in name or error.evidence.get("field") != "name":
+                raise
+    return await ask(bucket, path, prefix=prefix)
 
 
 def _print_result(found: AuditPage) -> None:
