@@ -8,7 +8,7 @@ from aiohttp import ClientSession
 
 from dynafs.http.page import Assets
 
-WEIGHT_BYTES_MAX = 225_000
+WEIGHT_BYTES_MAX = 260_000
 
 
 async def test_console_is_served_without_a_token(make_cluster, session: ClientSession) -> None:

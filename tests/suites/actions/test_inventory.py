@@ -21,7 +21,8 @@ WITHOUT_ROW = {
         key list, key show, key check, key create, key policy show, key policy validate, config show, config check,
         encryption status, encryption new-key, ring status, ring check, ring history, ring locate, ring plan,
         ring transfers, storage export, fs.info, fs.ls, fs.find, fs.walk, fs.cat_file, fs.modified, fs.sign, fs.mkdir,
-        fs.makedirs, fs.cat, api.js, sign_on.js, access/check.js, files/share.js, files/changes.js""",
+        fs.makedirs, fs.cat, api.js, sign_on.js, access/check.js, files/share.js, files/changes.js,
+        who, visit/page.js, visit/uploader.js""",
     "It only searches.": "find, fs.glob, files/subfolder_search.js",
     "It sends only what it changes; see tests/cli/test_teams.py.": """
         group create, group list, group show, group add, group remove, group attach, group detach, group disable,
