@@ -80,6 +80,19 @@ async def dead_holder_is_replaced(stage: Stage) -> None:
     expect(await stage.get("n2", "f"), "a read fails with one machine down")
 
 
+@scenario(WorldOptions(nodes=4, zones="abcd", partitions=8))
+async def member_dies_before_it_fills_its_slots(stage: Stage) -> None:
+    """The switch waits for a member that gains slots, although it would not for one that gains only replicas."""
+    await put_coded(stage)
+    stage.world.kill("n4")
+    await change(stage, Change("weight", "n4", weight=4.0))
+    expect(stage.world.ring_state.fills("n4"), "n4 gains no slot")
+    await asyncio.sleep(15.0)
+    expect(stage.world.ring_state.fills("n4"), "the ring has switched to a holder without its fragments")
+    stage.world.start("n4")
+    await settled(stage)
+
+
 @scenario(THREE, faults=("lost_disk",))
 async def write_counts_a_disk_that_is_lost(stage: Stage) -> None:
     """A holder stores its fragments, loses its disk and fills the new one, all before the others get theirs."""
