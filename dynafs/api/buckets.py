@@ -72,7 +72,7 @@ class Bucket(msgspec.Struct, frozen=True):
         list the whole bucket.
     public: what everyone may do in it without a key, or null while that cannot be read.
     has_public_folders: whether some folder has a grant for everyone.
-    has_public_policy: whether its access policy has a public statement in effect that needs no key.
+    has_public_policy: whether its access policy has a statement in effect that needs no key, if only for one network.
     has_deny: whether that policy has a Deny statement, which may restrict public access.
     has_public_files: whether everyone may read its objects with the ACL public-read, if there are any.
     website_urls: present if the bucket is a website, and empty if this node does not serve it.

@@ -201,7 +201,7 @@ def _entries_in_settings(bucket: str, settings: Mapping[str, str]) -> list[Publi
     if not rules.policy:
         return entries
     for statement, written, resources, actions in openings(bucket, rules.policy):
-        is_suspended = rules.is_restricted and statement.is_public
+        is_suspended = rules.suspends(statement)
         entries.append(
             PublicEntry(
                 bucket,

@@ -117,6 +117,7 @@ async def test_policies_are_listed_if_they_admit_visitors_and_closed_to_them_alo
     assert {bucket: json.loads(one["statement"]) for bucket, one in entries.items()} == OPEN
     assert (entries["folder"]["places"], entries["folder"]["rights"]) == (["folder/dir/*"], ["s3:GetObject"])
     assert "aws:SourceIp" in await run(site, "public", "list", "address")
+    assert {one for one in before if (await site.admin.client.bucket(one)).has_public_policy} == set(OPEN)
 
     report = await run(site, "public", "close")
     assert [bucket for bucket in OPEN if await served(site, bucket)] == []

@@ -9,7 +9,7 @@ import msgspec
 
 from dynafs.core.access.minio.marks import UNMARKED, Mark, PolicyRules, parse_bucket_policy
 from dynafs.core.access.policy.parser import stored_policy, unreadable_policy
-from dynafs.core.access.policy.statements import Policy
+from dynafs.core.access.policy.statements import Policy, Statement
 from dynafs.core.files import acls
 from dynafs.core.files.acl_controls import switches_of
 from dynafs.errors import PolicyInvalid
@@ -59,6 +59,10 @@ class BucketRules(NamedTuple):
     def has_deny(self) -> bool:
         """Whether the policy can overrule a grant."""
         return self.policy is not None and self.policy.has_deny
+
+    def suspends(self, statement: Statement) -> bool:
+        """Return whether RestrictPublicBuckets keeps a statement of the policy from allowing anything."""
+        return self.is_restricted and statement.is_public
 
 
 NO_RULES = BucketRules()

@@ -54,9 +54,9 @@ def openings(bucket: str, policy: Policy) -> list[Opening]:
 
 
 def admits_visitors(bucket: str, rules: BucketRules) -> bool:
-    """Return whether a statement that is public and in effect allows some request without a key."""
-    statements = rules.policy.statements if rules.policy and rules.is_public else ()
-    return any(one.is_public and _visitor_actions(bucket, one) for one in statements)
+    """Return whether a statement that is in effect may allow a request without a key, if only from one network."""
+    statements = rules.policy.statements if rules.policy else ()
+    return any(not rules.suspends(one) and _visitor_actions(bucket, one) for one in statements)
 
 
 def _visitor_actions(bucket: str, statement: Statement) -> list[Action]:

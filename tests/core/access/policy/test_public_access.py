@@ -157,10 +157,12 @@ def test_opening_lists_the_resources_and_actions_that_need_no_key():
     ]
 
 
-def test_bucket_admits_visitors_only_by_a_statement_that_is_both_public_and_an_opening():
+def test_bucket_admits_visitors_by_any_opening_that_is_in_effect():
     assert admits_visitors("demo", bucket_rules(FOR_APP, statement()))
     assert not admits_visitors("demo", bucket_rules(statement(), is_restricted=True))
-    assert not admits_visitors("demo", bucket_rules(statement(Condition=WITH_KEY), statement(Condition=OFFICE)))
+    assert not admits_visitors("demo", bucket_rules(FOR_APP, statement(Condition=WITH_KEY)))
+    for is_restricted in (False, True):  # the switch suspends only what Amazon calls public
+        assert admits_visitors("demo", bucket_rules(statement(Condition=OFFICE), is_restricted=is_restricted))
     assert not admits_visitors("demo", BucketRules())
 
 
