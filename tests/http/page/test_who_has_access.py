@@ -30,6 +30,11 @@ async def by_policy(page, bucket):
     await api(page, "PUT", f"buckets/{bucket}/policy", {"policy": document(statement(resource=f"{bucket}/*.txt"))})
 
 
+async def by_tags(page, bucket):
+    policy = document(statement(action="s3:GetObjectTagging", resource=f"{bucket}/*"))
+    await api(page, "PUT", f"buckets/{bucket}/policy", {"policy": policy})
+
+
 async def by_object_acl(page, bucket):
     await api(page, "PUT", f"buckets/{bucket}/file-acls", {"mode": "on"})
     await api(page, "PUT", f"acls/{bucket}/top/mine/sub/a.txt", {"acl": "public-read"})
@@ -41,6 +46,7 @@ async def by_object_acl(page, bucket):
         (by_subfolder, "Partly public", "the public grant on by-subfolder/top/mine/sub/"),
         (by_parent, "Public: everyone can download", "the public grant on by-parent/top/"),
         (by_policy, "Partly public", "Statement[0] of the bucket's policy"),
+        (by_tags, "Public: everyone can use s3:GetObjectTagging", "Statement[0] of the bucket's policy"),
         (by_object_acl, "Partly public", "by-object-acl/top/mine/sub/a.txt by the object ACL public-read"),
     ],
 )
@@ -65,7 +71,7 @@ async def test_private_is_neither_preselected_nor_saved_while_untrue(open_page, 
             re.compile(f"still not private.*{re.escape(cause)}")
         )
     answer = await stranger.request.get(f"/v1/files/{bucket}/top/mine/sub/a.txt")
-    assert answer.status == (401 if opening is by_subfolder else 200)
+    assert answer.status == (401 if opening in (by_subfolder, by_tags) else 200)
 
 
 async def test_groups_policies_and_conditions_are_listed_a_page_at_a_time(open_page, expect, store):

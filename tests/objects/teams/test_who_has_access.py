@@ -241,6 +241,37 @@ def test_a_condition_on_the_prefix_opens_no_object():
     run_with_bucket(main)
 
 
+@pytest.mark.parametrize(
+    ("allowed", "listed"),
+    [
+        (["s3:GetObjectTagging"], {"s3:GetObjectTagging"}),
+        (["s3:GetBucketLocation", "s3:ListBucketMultipartUploads"], {"s3:ListBucketMultipartUploads"}),
+        (["s3:PutLifecycleConfiguration"], {"s3:PutLifecycleConfiguration"}),
+        (["s3:GetObject", "s3:PutLifecycleConfiguration"], {"s3:GetObject", "s3:PutLifecycleConfiguration"}),
+        (["s3:GetObject", "s3:GetObjectTagging"], {"s3:GetObject"}),
+        (["s3:GetBucketLocation"], set()),
+    ],
+)
+def test_a_place_is_not_called_private_while_a_rare_action_reaches_its_objects(allowed, listed):
+    async def main(bucket):
+        policy = document(statement(action=allowed, Resource=[f"{ARN}demo", f"{ARN}demo/*"]))
+        await bucket.services.bucket_policies.replace(BUCKET, policy)
+        public = [one for one in (await who(bucket.services, "a/")).accessors if one.kind == "public"]
+        assert {action for one in public for way in one.ways for action in way.actions} == listed
+
+    run_with_bucket(main, nodes=1, n=1, r=1, w=1)
+
+
+def test_a_key_that_can_open_the_bucket_by_its_acl_is_listed():
+    async def main(bucket):
+        policy = key_document(statement(action="s3:PutBucketAcl", resource=BUCKET))
+        await apply(bucket.services, Spec({}, {"ann": KeySpec(secret=SECRET, policy=policy)}))
+        found = {one.id: one.ways for one in (await who(bucket.services, "a/")).accessors}
+        assert [way.actions for way in found.get("ann", ())] == [("s3:PutBucketAcl",)]
+
+    run_with_bucket(main, nodes=1, n=1, r=1, w=1)
+
+
 def test_a_folder_that_is_too_large_to_search_is_not_called_private(monkeypatch):
     async def main(bucket):
         await apply(bucket.services, Spec({BUCKET: BucketSpec(file_acls="on")}))

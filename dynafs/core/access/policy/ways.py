@@ -43,6 +43,9 @@ ACTIONS = {
     Action.DELETE_VERSION: "purge",
     Action.PUT_POLICY: "manage",
 }
+#: These can also open or delete all objects. They go without saying for whoever may set the policy.
+_ON_RULES = (Action.PUT_BUCKET_ACL, Action.PUT_LIFECYCLE)
+_ON_OBJECTS = [one for one in Action if one.target in ("file", "listing")]
 _PREFIX = "s3:prefix"
 _ON_CURRENT = (Action.GET_FILE, Action.PUT_FILE, Action.DELETE_FILE)
 _PUBLIC_GRANT = Decision(is_allowed=True, source="acl")
@@ -426,8 +429,15 @@ def _statement_door(statement: Statement, alone: BucketRules | None) -> _Door:
         way = Way("named_policy", _name_of("key_policy", statement), policy=origin.policy, group=origin.group)
     else:
         way = Way("key_policy", _name_of("key_policy", statement))
-    actions = [one for one in ACTIONS if one in statement.actions]
-    return _Door(way, actions, (), statement, alone, is_public=alone is not None and statement.is_public)
+    is_public = alone is not None and statement.is_public
+    return _Door(way, _shown_actions(statement), (), statement, alone, is_public=is_public)
+
+
+def _shown_actions(statement: Statement) -> list[Action]:
+    """Return the main actions of a statement. Without any, it may still reach objects, for example their tags."""
+    found = [one for one in ACTIONS if one in statement.actions]
+    others = [*(() if found else _ON_OBJECTS), *(() if Action.PUT_POLICY in found else _ON_RULES)]
+    return found + [one for one in others if one in statement.actions]
 
 
 def _doubt(statement: Statement, facts: ConditionFacts) -> _Doubt:

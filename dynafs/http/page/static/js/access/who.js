@@ -41,7 +41,7 @@ export const whoHasAccess = (bucket, path) => call("GET", `/v1/buckets/${encodeU
 export const publicWays = (found) => found.accessors.find((one) => one.kind === "public")?.ways ?? [];
 
 /** @param {string[]} actions @returns {string} like "list and download" */
-export const verbsOf = (actions) => joined.format(new Set(Object.keys(VERBS).filter((one) => actions.includes(one)).map((one) => VERBS[one])));
+export const verbsOf = (actions) => joined.format(new Set([...Object.keys(VERBS).filter((one) => actions.includes(one)), ...actions].map((one) => VERBS[one] ?? `use ${one}`)));
 
 /** @param {Way} way @param {Accessors} found @returns {string} like "download in team/a/ by the grant on team/a/" */
 export function wayInWords({ actions, by, place, is_partial, exceptions, conditions }, { bucket, path }) {
