@@ -91,6 +91,7 @@ class RestoreRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, om
     version_id: instead of all these, bring back this version of the object `path`, which may be in the trash.
     bucket_id: the deleted bucket to bring back, if `at` does not tell which. Only operators bring one back.
     to: the name that it gets. By default that is its own, or one that is derived from it if that is taken.
+    started_unix_ms: that of an interrupted restore, to continue it. What was written since then is left alone.
     """
 
     at: PastTime | None = None
@@ -103,6 +104,7 @@ class RestoreRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, om
     version_id: VersionId | None = None
     bucket_id: BucketId | None = None
     to: BucketName | None = None
+    started_unix_ms: UnixMs | None = None
 
     @property
     def is_of_all_changes(self) -> bool:

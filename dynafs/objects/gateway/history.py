@@ -85,6 +85,7 @@ class Restore(NamedTuple):
     selection: the changes since then to undo.
     trash: that of the bucket, or that of a deleted bucket whose objects are restored into this one.
     version_id: instead of a time, the version to bring back of the one object at `path`.
+    started_ms: when the restore began that this one continues.
     """
 
     bucket: str
@@ -96,6 +97,7 @@ class Restore(NamedTuple):
     selection: Selection = ALL_CHANGES
     trash: Trash | None = None
     version_id: str = ""
+    started_ms: int | None = None
 
     @property
     def folder(self) -> str:
@@ -276,6 +278,7 @@ class HistoryGateway:
         if moment.trash is None:
             await check_undoable(self._buckets, wanted.bucket)
         started_ms, last_path = _parse_cursor(after)
+        started_ms = started_ms or wanted.started_ms
         restorer = Restorer(
             self._files,
             wanted.bucket,

@@ -9,6 +9,7 @@ from urllib.parse import quote
 import pytest
 
 from tests.support.console import api, make_versioned, press, serious_findings
+from tests.support.history import moment
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
@@ -165,6 +166,85 @@ async def test_continued_delete_spares_what_was_written_since_it_began(open_page
     await press(page, "Show what is left", "Continue")
     await expect(page.get_by_text("logs/late: It was written meanwhile")).to_be_visible()
     assert list(await etags(page, "lingering")) == ["logs/late"]
+
+
+@pytest.mark.parametrize(
+    ("action", "path", "before", "after"),
+    [
+        ("Copy", "a/a/copy", [], ["a/a/a/x", "a/a/copy/a/x", "a/a/copy/y", "a/a/y"]),
+        ("Rename", "a", [], ["a/a/x", "a/y"]),
+        ("Copy", "b", ["b/a/x"], ["a/a/a/x", "a/a/y", "b/a/x", "b/a/x (2)", "b/y"]),
+    ],
+    ids=["into-itself", "onto-its-parent", "keeping-both"],
+)
+async def test_continuing_sends_no_object_twice(open_page, expect, request, action, path, before, after):
+    page, bucket = await open_page("/healthz", expected=("status of 403",)), request.node.callspec.id
+    await store_many(page, bucket, ["a/a/a/x", "a/a/y", *before])
+    error = {"code": "forbidden", "message": "not now", "retryable": False}
+
+    async def refuse_one(route):
+        is_refused = route.request.post_data_json["from_path"] == "a/a/y"
+        await (route.fulfill(status=403, json={"error": error}) if is_refused else route.fallback())
+
+    await page.route("**/v1/copies", refuse_one)
+    await page.goto(f"/ui/files/{bucket}/a/")
+    await page.get_by_role("row").click()
+    await press(page, action)
+    await page.get_by_role("dialog").get_by_role("textbox").last.fill(path)
+    await page.keyboard.press("Enter")
+    if action == "Rename":
+        await press(page, "Merge")
+    if before:
+        await press(page.get_by_role("dialog", name="exists already"), "Copy")
+    await expect(page.get_by_role("dialog", name="Not finished")).to_contain_text("1 object lefta/a/y")
+    await page.unroute("**/v1/copies", refuse_one)
+    await page.reload()
+    await press(page, "Show what is left", "Continue")
+    await expect(page.locator(".note")).to_contain_text("1 object")
+    assert list(await etags(page, bucket)) == after
+
+
+async def test_continued_restore_spares_what_was_written_since_it_began(open_page, expect, store):
+    page = await open_page("/healthz", expected=("status of 403",))
+    await make_versioned(page, "resumed")
+    await store_many(page, "resumed", ["a", "b"])
+    then = await moment()
+    for path in "ab":
+        await store(page, f"resumed/{path}", "spoilt")
+    error = {"code": "forbidden", "message": "not now", "retryable": False}
+
+    async def refuse(route):
+        is_preview = route.request.post_data_json["dry_run"]
+        await (route.fallback() if is_preview else route.fulfill(status=403, json={"error": error}))
+
+    await page.route("**/v1/restores/*", refuse)
+    await page.goto(f"/ui/files/resumed/?at={quote(then)}")
+    await press(page, "Restore folder…", "Preview", "Restore")
+    await expect(page.get_by_role("dialog", name="Not finished")).to_contain_text("2 objects left")
+    await page.unroute("**/v1/restores/*", refuse)
+    for path in "bc":
+        await store(page, f"resumed/{path}", "later")
+    await press(page, "Continue")
+    await expect(page.get_by_role("dialog", name="Partly restored")).to_contain_text("2 objects left alone")
+    assert [await api(page, "GET", f"files/resumed/{path}") for path in "abc"] == ["a", "later", "later"]
+
+
+async def test_purge_takes_what_a_search_has_found_in_subfolders(open_page, expect):
+    page = await open_page("/healthz")
+    await make_versioned(page, "combed")
+    await store_many(page, "combed", ["draft", "sub/draft", "sub/draft-live", "sub/other"])
+    for path in ("draft", "sub/draft", "sub/other"):
+        await api(page, "DELETE", f"files/combed/{path}")
+    await page.goto("/ui/files/combed/?deleted=true")
+    await expect(page.get_by_role("row")).to_have_count(2)
+    await page.get_by_role("searchbox").fill("draft")
+    await expect(page.get_by_role("row")).to_have_count(3)
+    await press(page, "Purge deleted…")
+    await page.get_by_label("to confirm").fill("combed")
+    await press(page, "Remove")
+    await expect(page.locator(".note")).to_have_text("2 objects purged")
+    versions = (await api(page, "GET", "versions/combed"))["versions"]
+    assert {one["path"] for one in versions} == {"sub/draft-live", "sub/other"}
 
 
 async def test_path_that_ends_with_a_slash_is_a_folder(open_page, expect):

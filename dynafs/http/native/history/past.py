@@ -127,6 +127,8 @@ class RestoreRoutes:
         body = call.body
         body.check()
         position = _Position.of(await services.history.now_ms(), body.at, body.cursor)
+        if body.started_unix_ms:
+            position = position._replace(started_ms=min(body.started_unix_ms, position.started_ms))
         revived, source = await revive(call.access, bucket, body, position.at_ms)
         bucket = revived.to if revived else bucket
         if not body.dry_run:
@@ -137,6 +139,7 @@ class RestoreRoutes:
             await asyncio.sleep(0.002)
         created_ms = source.created_ms if source else await services.history.created_ms(bucket)
         wanted = await _wanted(call.access, bucket, body, position.at_ms, source)
+        wanted = wanted._replace(started_ms=position.started_ms if body.started_unix_ms else None)
         if body.is_of_all_changes:
             check_bucket_existed(bucket, position.at_ms, created_ms)
         authorize = partial(authorize_restore, call.access, wanted.trash)

@@ -4,6 +4,7 @@ import { ApiError } from "../api.js";
 import { h } from "../element.js";
 import { counted } from "../format.js";
 import { ask } from "../notes.js";
+import { isBelow } from "../operations/journal.js";
 import { operation } from "../operations/operate.js";
 import { lookUp } from "../progress.js";
 import { filesOf, outermost, pagesBelow, titleOf } from "./changes.js";
@@ -11,7 +12,12 @@ import { nodeSecond } from "./cutoff.js";
 import { copyToPlace, placesFor, takenPaths } from "./places.js";
 
 /** @typedef {import("./changes.js").Chosen & {to: string}} Route an entry, and the path that it gets */
-/** @typedef {{bucket: string, toBucket: string, folder: string, routes: Route[], isMove: boolean, startedMs: number}} Job all routes lead into the folder */
+/**
+ * @typedef {object} Job
+ * @property {string} bucket @property {string} toBucket @property {string} folder into which all routes lead @property {Route[]} routes
+ * @property {boolean} isMove @property {number} startedMs
+ * @property {[string, string][]} exceptions paths that do not follow their route, each with its place, or "" if it stays
+ */
 
 /** Each takes a request of the page, which has to stay open. */
 const OBJECTS_MAX = 100_000;
@@ -61,7 +67,7 @@ export async function relocate(bucket, toBucket, routes, isMove) {
   const names = routes.flatMap(({ path, to }) => [`${bucket}/${path}`, `${toBucket}/${to}`]);
   // What a move leaves behind looks like a spare copy, and is the only one.
   const holdsNames = isMove && (routes.length > 1 || routes[0].isFolder);
-  await (isMove ? move : copy)({ title, names, holdsNames, job: { bucket, toBucket, folder, routes, isMove, startedMs: await nodeSecond() } });
+  await (isMove ? move : copy)({ title, names, holdsNames, job: { bucket, toBucket, folder, routes, isMove, startedMs: await nodeSecond(), exceptions: [] } });
 }
 
 /** @param {Job} job @param {boolean} isContinued @returns {Promise<import("../operations/operate.js").Work | null>} */
@@ -76,6 +82,7 @@ async function prepare(job, isContinued) {
   if (isMove && !isContinued && !(await mayMerge(job, [...taken.keys()]))) return null;
   const answer = await placesFor(toBucket, files.map(({ to }) => to).filter((to) => !arrived.has(to)), taken, verb);
   if (!answer) return null;
+  noteExceptions(job, files, answer.places);
   /** @param {typeof files[0]} file @param {AbortSignal} signal */
   const send = async ({ path, to }, signal) => {
     const to_path = answer.places.get(to) ?? to;
@@ -87,17 +94,35 @@ async function prepare(job, isContinued) {
 }
 
 /**
+ * Store with the order what a later run could not tell: the names that have got a number, and the places inside a source folder.
+ *
+ * @param {Job} job @param {{path: string, to: string}[]} files @param {Map<string, string>} places
+ */
+function noteExceptions({ bucket, toBucket, routes, exceptions }, files, places) {
+  const sources = new Set(routes.filter((one) => one.isFolder && toBucket === bucket).map((one) => one.path));
+  for (const { path, to } of files) {
+    const place = places.get(to);
+    if (place && place !== to) exceptions.push([path, place]);
+    if (place && (sources.has(place) || isBelow(place, sources))) exceptions.push([place, ""]);
+  }
+}
+
+/**
  * List the objects to send, and what is at their destination.
  *
  * `arrived` has the ETags of the copies that an earlier run has made. If a move has not deleted their sources yet, it repeats them.
  *
  * @param {Job} job @param {boolean} isContinued @param {AbortSignal} signal
  */
-async function survey({ bucket, toBucket, folder, routes, isMove, startedMs }, isContinued, signal) {
+async function survey({ bucket, toBucket, folder, routes, isMove, startedMs, exceptions }, isContinued, signal) {
   const destinations = new Map(routes.map(({ path, to }) => [path, to]));
+  const decided = new Map(exceptions);
   const files = [];
   for await (const page of filesOf(bucket, routes, signal)) {
-    for (const { path, etag, entry } of page) files.push({ path, etag, to: destinations.get(entry) + path.slice(entry.length) });
+    for (const { path, etag, entry } of page) {
+      const to = decided.get(path) ?? destinations.get(entry) + path.slice(entry.length);
+      if (decided.get(path) !== "") files.push({ path, etag, to });
+    }
     if (files.length > OBJECTS_MAX) throw refusal(`The console takes at most ${counted(OBJECTS_MAX, "object")} at once. For more, use dynafs ${isMove ? "mv" : "cp"} -r.`);
   }
   const taken = await takenPaths(toBucket, folder, files.map(({ to }) => to), signal);

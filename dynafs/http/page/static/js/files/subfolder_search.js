@@ -62,6 +62,8 @@ export class SubfolderSearch {
   entryOf(file) {
     const [, place, name, slash] = /^(.*?)([^/]*)(\/?)$/s.exec(file.path.slice(this.scope.prefix.length)) ?? [];
     const deletion = !this.at && file.ended && { is_delete_marker: true, size_bytes: 0, modified_unix_ms: file.ended.unix_ms };
-    return { ...file, ...deletion, isFolder: Boolean(slash), name, place };
+    // In the list, `ended` means that only the trash has it. A search also gives it to an object behind a delete marker.
+    const ended = deletion && this.scope.versioning.status !== "off" ? undefined : file.ended;
+    return { ...file, ...deletion, ended, isFolder: Boolean(slash), name, place };
   }
 }

@@ -17,7 +17,7 @@ import { outermost, titleOf } from "../changes.js";
 import { fate } from "./wording.js";
 
 /** @typedef {{deleted_only?: true, by_key?: string}} Selection the changes to undo; by default all */
-/** @typedef {Selection & {path: string, at?: string, limit?: number, bucket_id?: string, to?: string}} Request the limit 1 selects one object; the id names a deleted bucket */
+/** @typedef {Selection & {path: string, at?: string, limit?: number, started_unix_ms?: number, bucket_id?: string, to?: string}} Request the limit 1 selects one object; the id names a deleted bucket */
 /** @typedef {{bucket: string, prefix: string, requests: Request[], total: number, startedMs: number}} Job startedMs: by the node, before the first change */
 
 /** Files per request: few enough that progress moves and Stop takes effect soon. */
@@ -164,9 +164,12 @@ export async function restore({ bucket, prefix }, requests, { title, text, submi
   await start({ title: `Restoring ${nameOf(bucket, requests)}`, names: namesIn(revived?.to ?? bucket), job });
 }
 
-/** @param {Job} job @returns {import("../../operations/operate.js").Work} */
-function prepare(job) {
-  const pass = new Pass(job.bucket, job.requests, false);
+/** What was written after the preview has not been agreed to, and the way back would not have it. @param {Job} job */
+const continuing = ({ requests, startedMs }) => requests.map((one) => ({ ...one, started_unix_ms: startedMs }));
+
+/** @param {Job} job @param {boolean} isContinued @returns {import("../../operations/operate.js").Work} */
+function prepare(job, isContinued) {
+  const pass = new Pass(job.bucket, isContinued ? continuing(job) : job.requests, false);
   const shown = location.href;
   return {
     perform(run) {
@@ -188,8 +191,8 @@ function prepare(job) {
 }
 
 /** @param {Job} job @param {AbortSignal} signal */
-async function* left({ bucket, requests }, signal) {
-  const plan = new Pass(bucket, requests, true);
+async function* left(job, signal) {
+  const plan = new Pass(job.bucket, continuing(job), true);
   for (const request of plan.requests) {
     for await (const changes of plan.pages(request, signal)) {
       yield changes.filter(({ action }) => action in OUTCOMES).map((one) => (one.action === "deleted" ? { ...one, reason: "It will be deleted." } : one));
