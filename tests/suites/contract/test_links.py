@@ -270,6 +270,22 @@ async def test_a_file_that_appears_during_an_upload_is_not_replaced(deployment, 
     assert list((await stored(deployment, bucket)).values()) == [b"the owner's", LARGE]
 
 
+@pytest.mark.parametrize("status", ["Enabled", "Suspended"])
+async def test_an_upload_replaces_no_version_behind_a_delete_marker(deployment, status):
+    admin, bucket = deployment.admin, await filled(deployment)
+    for mode, path in (("Enabled", "top/out/a.txt"), (status, "top/outer")):
+        await admin.s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": mode})
+        await admin.client.delete(bucket, path)
+    for folder, name in (("top/out/", "a.txt"), ("top/", "outer")):
+        visitor = await visit(deployment, admin.client, bucket, folder, upload_bytes=9)
+        assert (await visitor.put(name, b"mine")).status == 204
+    assert await admin.client.get(bucket, "top/out/a.txt", version_id="null") == b"a"
+    added = {
+        re.sub("-[0-9a-f]{10}", "-*", at) for at, data in (await stored(deployment, bucket)).items() if data == b"mine"
+    }
+    assert added == {"top/outer", "top/out/a.txt" if status == "Enabled" else "top/out/a-*.txt"}
+
+
 async def test_revoking_ends_an_upload_that_is_under_way(deployment, monkeypatch):
     monkeypatch.setattr("dynafs.http.access.permit.RECHECK_S", 0)
     admin, bucket = deployment.admin.client, await deployment.bucket()
@@ -304,6 +320,19 @@ async def test_a_link_takes_the_permissions_that_it_gives_and_admin_beyond_a_wee
     await deployment.admin.s3.put_bucket_acl(Bucket=bucket, ACL="public-read")
     async with client_with(deployment, "") as nobody:
         assert (await refusal(nobody.create_link(bucket, "top/"))).status == 401
+
+
+@pytest.mark.parametrize(("network", "is_told"), [("127.0.0.0/8", True), ("192.0.2.0/24", False)])
+async def test_only_a_maker_who_may_list_from_where_she_is_learns_that_a_folder_is_missing(
+    deployment, network, is_told
+):
+    bucket = await filled(deployment)
+    maker = await deployment.user({bucket: ["read"]})
+    outside = statement("Deny", "s3:ListBucket", bucket, Condition={"NotIpAddress": {"aws:SourceIp": network}})
+    await deployment.admin.client.set_bucket_policy(bucket, document(outside))
+    await maker.client.create_link(bucket, "top/")
+    (answer,) = await asyncio.gather(maker.client.create_link(bucket, "missing/"), return_exceptions=True)
+    assert ("folder not found" in str(answer)) == is_told
 
 
 @pytest.mark.parametrize("way", ["revoked", "made again", "disabled", "expired", "new secret", "denied"])

@@ -16,6 +16,8 @@ from dynafs.core.access import Action
 from dynafs.core.access.links import with_upload, without_upload
 from dynafs.core.access.records import LinkRecord
 from dynafs.core.files import FileName
+from dynafs.core.files.history.ids import NULL_ID
+from dynafs.core.files.versioning import VersioningMode
 from dynafs.core.files.write_condition import IF_ABSENT
 from dynafs.errors import (
     DynafsError,
@@ -66,7 +68,7 @@ async def add_file(request: Request, access: Access, link: LinkRecord, given: st
 
     try:
         is_claimed = await _begin(services, link, upload_id, plain, size_bytes)
-        name = plain if is_strong and is_claimed and not await _exists(services, plain) else suffixed
+        name = plain if is_strong and is_claimed and not await _is_taken(services, plain) else suffixed
         request.subject.set_file(name)
         write = Write(name, IF_ABSENT if is_strong else None, recheck=before_commit, actor=access.actor)
         await services.gateway.put(write, info, body_of(request.general, pace))
@@ -100,8 +102,11 @@ async def _begin(services: Services, link: LinkRecord, upload_id: bytes, name: F
     return next(one for one, wanted in changed.uploads.items() if wanted == digest) == upload_id
 
 
-async def _exists(services: Services, name: FileName) -> bool:
-    with suppress(NotFound):
+async def _is_taken(services: Services, name: FileName) -> bool:
+    try:
         await services.gateway.stat(name)
-        return True
-    return False
+    except NotFound as error:
+        # While versioning is suspended, a write also removes a null version that lies behind a delete marker.
+        may_hide_null = error.marker_id not in ("", NULL_ID)
+        return may_hide_null and (await services.buckets.versioning(name.bucket)).mode is VersioningMode.SUSPENDED
+    return True

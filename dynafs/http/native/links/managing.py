@@ -13,6 +13,7 @@ from dynafs.core.access.signed_url import LIFETIME_S_MAX
 from dynafs.core.files import FileName
 from dynafs.core.files.name import check_bucket
 from dynafs.errors import Forbidden, NotFound
+from dynafs.http.access.conditions import listing_facts
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.visitors import PREFIX, standing
 from dynafs.http.responses import json_response
@@ -49,20 +50,16 @@ class LinkRoutes:
             await access.require(action, bucket, folder)
         if wanted.lasts_s > LIFETIME_S_MAX and not await call.access.allows(ADMIN_ACTION, bucket):
             raise Forbidden(Right.ADMIN, bucket, f"a link for more than 7 days needs the permission admin in {bucket}")
-        if folder and not wanted.upload_bytes and not await self._has_folder(bucket, folder):
+        if folder and not wanted.upload_bytes and await self._is_seen_missing(call.access, bucket, folder):
             raise NotFound("folder", f"{bucket}/{folder}")
         link, secret = await services.links.create(access.key, bucket, folder, wanted.lasts_s, wanted.upload_bytes)
         subject.link = link.name
         return json_response(_shown(link, url=f"{PREFIX}{link.name}#{secret}"), 201)
 
-    async def _has_folder(self, bucket: str, folder: str) -> bool:
-        after: bytes | None = b""
-        while after is not None:
-            page = await self._services.gateway.list(bucket, folder, "", after, 1)
-            if page.files:
-                return True
-            after = page.after
-        return False
+    async def _is_seen_missing(self, access: Access, bucket: str, folder: str) -> bool:
+        """Return whether a folder is missing, but only to a caller who meets the conditions for listing it."""
+        may_list = await access.given(listing_facts("/", None)).allows(Action.LIST_FILES, bucket, folder)
+        return may_list and not (await self._services.gateway.list(bucket, folder, "", b"", 1)).files
 
     async def show_all(self, call: Call[None, LinksQuery, None]) -> web.StreamResponse:
         """List the links that the caller may revoke."""
