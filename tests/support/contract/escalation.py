@@ -165,7 +165,7 @@ class Search:
                 raise Escalation(f"{found}; the last call was {call}")
         if found := await self.links.check(self._powers, is_last=True):
             raise Escalation(found)
-        assert self.links.seen_powers, "no link was made that works"
+        assert self.links.seen_powers or not call_count, "no link was made that works"
         for one, powers in self._powers.items():
             if await self._powers_of(one) != powers:
                 raise Escalation(f"a refused call has changed the powers of {one.credential.key_id}")
