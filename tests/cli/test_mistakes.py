@@ -112,7 +112,7 @@ async def test_a_short_first_secret_gets_the_same_warning(tmp_path, monkeypatch)
 
 
 async def test_a_wrong_choice_names_the_valid_ones(run, url):
-    spec = '[buckets.a]\nversioning = "ENABLED"\n[buckets.b]\nversioning = true\n[keys.app]\ngrants.a = ["rw"]\n'
+    spec = '[buckets.a]\nversioning = "always"\n[buckets.b]\nversioning = "enable"\n[keys.app]\ngrants.a = ["rw"]\n'
     _, err = await run("apply -f -", data=spec, code=2)
     assert (err.count('"enabled"'), err.count('"read" or "write"')) == (2, 1), err
     async with (
