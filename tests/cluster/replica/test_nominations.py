@@ -21,8 +21,8 @@ def test_searches_take_turns_and_leave_a_busy_node_half_of_its_time(is_busy, sha
     async def test(bucket):
         for number in range(20):
             await bucket.put(f"file{number}", b"x")
-        services, loop = bucket.world.nodes["n1"].services, asyncio.get_running_loop()
-        cluster, read_index = services.cluster, services._store.read_index
+        node, loop = bucket.world.nodes["n1"], asyncio.get_running_loop()
+        cluster, read_index = node.services.cluster, node.store.read_index
 
         async def slow_read(*arguments):
             await asyncio.sleep(SLICE_S)
@@ -33,7 +33,7 @@ def test_searches_take_turns_and_leave_a_busy_node_half_of_its_time(is_busy, sha
                 await cluster.call("n1", ReadTimes())
                 await asyncio.sleep(SLICE_S / 3)
 
-        monkeypatch.setattr(services._store, "read_index", slow_read)
+        monkeypatch.setattr(node.store, "read_index", slow_read)
         others, began_s = asyncio.create_task(other_requests()), loop.time()
         request = Nominate(BUCKET, "", "", Criteria(name="none"), 10, None, 1000, cluster.view.version)
         answers = await asyncio.gather(*(cluster.call("n1", request) for _ in range(4)))

@@ -4,10 +4,11 @@ import json
 
 import pytest
 
-from tests.http.page.test_sign_on import provider, sign_on  # noqa: F401
-from tests.http.page.test_teams import allowing, confirm
 from tests.support.console import api, loaded, log_in_as, press
+from tests.support.page.credentials import allowing, confirm
+from tests.support.page.sign_on import provider, sign_on
 
+__all__ = ["provider"]
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
 
@@ -51,7 +52,7 @@ async def test_only_an_operator_gets_the_buttons_of_the_cluster(open_page, right
         assert not any(found)
 
 
-async def test_an_operator_by_single_sign_on_is_offered_only_to_take_away(provider, open_page, expect):  # noqa: F811
+async def test_an_operator_by_single_sign_on_is_offered_only_to_take_away(provider, open_page, expect):
     admin = await open_page("/healthz")
     await api(admin, "POST", "keys/staff/allow", {"rights": ["operate"]})
     await api(admin, "POST", "keys", {"id": "seen-by-sso"})

@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from tests.http.page.test_teams import status, take_secret
 from tests.support.console import api, log_in_as, press
+from tests.support.page.credentials import status, take_secret
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 

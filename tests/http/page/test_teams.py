@@ -1,35 +1,16 @@
 """Groups, named policies, service accounts and secrets in the console."""
 
-import json
 from urllib.parse import quote
 
 import pytest
 
 from tests.support.console import ODD, ODD_SHOWN, api, log_in_as, press, serious_findings
+from tests.support.page.credentials import allowing, confirm, status, take_secret
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
 #: Groups and policies have printable names.
 MARKUP = "<img src=x> a/b?#%"
-
-
-def allowing(bucket, action="s3:*"):
-    resources = [f"arn:aws:s3:::{bucket}", f"arn:aws:s3:::{bucket}/*"]
-    return json.dumps(
-        {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": action, "Resource": resources}]}
-    )
-
-
-async def status(page, key_id, secret, path="", method="GET"):
-    bearer = {"Authorization": f"Bearer {key_id}.{secret}"}
-    return (await page.request.fetch(f"/v1/files{path}", method=method, headers=bearer)).status
-
-
-async def take_secret(page):
-    secret = await page.get_by_role("group", name="Secret access key").locator("code").inner_text()
-    key_id = await page.get_by_role("group", name="Access key id").locator("code").inner_text()
-    await press(page, "Done")
-    return key_id, secret
 
 
 async def tick(page, expect, button, *names):
@@ -39,11 +20,6 @@ async def tick(page, expect, button, *names):
         await page.get_by_role("checkbox").click()
     await press(page, "Save")
     await expect(page.get_by_role("dialog")).to_have_count(0)
-
-
-async def confirm(page, button, name):
-    await page.get_by_role("dialog").get_by_role("textbox").fill(name)
-    await press(page, button)
 
 
 async def test_a_team_is_set_up_used_and_removed(open_page, expect, store):

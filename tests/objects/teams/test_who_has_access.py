@@ -18,12 +18,12 @@ from dynafs.core.access.records import AnonymousRecord, RoleRecord, UserRecord
 from dynafs.core.access.session import Session, Terms, session_key
 from dynafs.core.access.teams.effective import own_key
 from dynafs.core.files.version import ACL_FIELD, TAGS_FIELD
-from dynafs.http.native.operating.policies import CheckRoutes
 from dynafs.http.native.operating.who import WhoRoutes
 from dynafs.objects.catalog.access_keys import LIFETIME_S
 from dynafs.objects.catalog.key_records import SCAN_KEYS
 from dynafs.objects.gateway import who as survey
 from dynafs.objects.gateway.access_check import AccessCheck
+from tests.support.oracles import key_as_checked
 from tests.support.policy_documents import ARN, document, key_document, statement
 from tests.support.team_nodes import SECRET, in_office
 from tests.support.versioned_world import BUCKET, run_with_bucket
@@ -130,8 +130,7 @@ async def draw_store(bucket, draw):
 
 async def checked(services, role):
     """Return {(key, action): {path: [what `key check` decides, for each address and each user of a role]}}."""
-    routes = CheckRoutes(services)
-    keys = [(name, (await routes._key(name))[0]) for name in ("anonymous", "token", "gone", *USERS, *ACCOUNTS)]
+    keys = [(name, await key_as_checked(services, name)) for name in ("anonymous", "token", "gone", *USERS, *ACCOUNTS)]
     for name in HOLDERS:
         terms = Terms(expires_unix_ms=1 << 50, subject=f"idp:{name}", claims={"sub": (name,)})
         keys.append(("role", session_key(Session("TMP~A", ("role",), b"", 0, terms), "", [own_key(role)])))

@@ -7,6 +7,7 @@ from aiohttp import ClientSession
 
 from dynafs.core.access.derived import DerivedKey
 from dynafs.core.access.key import ROOT_KEY
+from dynafs.http.native import search as search_routes
 from dynafs.http.s3.minio_admin import derivations, endpoint, routes
 from dynafs.objects.catalog.links import Links
 from dynafs.objects.teams.accounts import Accounts
@@ -109,6 +110,6 @@ async def test_a_search_that_ignores_a_deny_is_found(search, monkeypatch):
     async def reads_all(*_):
         return True
 
-    monkeypatch.setattr("dynafs.http.native.search._reads_all", reads_all)
+    monkeypatch.setattr(search_routes, "_reads_all", reads_all)
     with pytest.raises(Escalation, match="a search tells"):
         await search(0, call_count=0)
