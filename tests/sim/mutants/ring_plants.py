@@ -39,6 +39,16 @@ async def _switch_early(self: Rebalancer, view: RingView, r_min: int, needed: in
     return True
 
 
+def _await_no_joiner(self: RingState):
+    """Switch the ring without a joining node that is down."""
+    return []
+
+
+def _never_give_up(self: AbsenceKeeper, *, is_first):
+    """Wait for a dead joining node for ever."""
+    return []
+
+
 async def _report_all_pulled(self: Rebalancer, view, request):
     """Leave it to the driver of a change to wait for joining nodes."""
     return self.serve(request)
@@ -158,8 +168,8 @@ RING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "new-owners-read-early": [(RingView, "readers", _read_early), (RingView, "writers", _write_to_the_new_only)],
     "old-owners-not-written": [(RingView, "writers", _write_to_the_new_only)],
     "switched-before-pulled": [(Rebalancer, "_is_pulled", _switch_early)],
-    "dead-joiner-not-awaited": [(RingState, "joiners", property(lambda _: []))],
-    "dead-joiner-awaited-for-ever": [(AbsenceKeeper, "_overdue_joiners", lambda *_, **__: [])],
+    "dead-joiner-not-awaited": [(RingState, "joiners", property(_await_no_joiner))],
+    "dead-joiner-awaited-for-ever": [(AbsenceKeeper, "_overdue_joiners", _never_give_up)],
     "older-driver-not-held": [(Rebalancer, "_serve_after_joiners", _report_all_pulled)],
     "old-version-accepted": [(Fence, "check", _accept_any_version)],
     "promises-not-settled": [(PromiseSettlement, "settle", _settle_nothing)],
