@@ -1,7 +1,6 @@
 """`dynafs audit`: who did what, by the logs of all nodes."""
 
-from collections.abc import Iterable
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from typing import Annotated
 
