@@ -187,13 +187,14 @@ async def test_conditions_that_a_write_cannot_keep_are_refused(cluster, own_buck
     date = ("If-Unmodified-Since", DATES["past"])
     cases: list[tuple[str, str, bytes | None, list[Field]]] = [
         ("POST", f"/v1/files/{own_bucket}", form, [("Content-Type", "multipart/form-data; boundary=b")]),
-        ("PUT", "/v1/buckets/new", b"{}", []),
+        ("DELETE", f"/v1/buckets/{own_bucket}", None, []),
         ("POST", "/v1/ring/clear", b"", []),
         ("POST", "/v1/jobs/scrub/start", b"", []),
     ]
     refused = [
         *product((("If-Match", "*"), ("If-None-Match", "*"), date), cases),
         *product([date], [("PUT", file_path, b"second", []), ("DELETE", file_path, None, [])]),
+        (date, ("PUT", "/v1/buckets/new", b"{}", [])),
     ]
     for condition, (method, path, body, more) in refused:
         answer = await ask(port, method, path, condition, *more, body=body)
@@ -201,3 +202,15 @@ async def test_conditions_that_a_write_cannot_keep_are_refused(cluster, own_buck
     async with session.get(cluster.file_url(f"{own_bucket}/f")) as response:
         assert await response.read() == b"first"
     await put(cluster, file_path, b"third", ("If-Modified-Since", DATES["future"]))
+
+
+@shares_cluster
+async def test_a_bucket_takes_only_the_condition_that_it_is_new(cluster, own_bucket) -> None:
+    port, path = cluster.http_ports["n1"], f"/v1/buckets/{own_bucket}"
+    for condition in (("If-Match", "*"), ("If-None-Match", '"abc"')):
+        answer = await ask(port, "PUT", path, condition, body=b"{}")
+        assert (answer.status, b"a bucket has no ETag" in answer.body) == (400, True), condition
+    assert (await ask(port, "GET", path)).status == 404
+    first, second = [await ask(port, "PUT", path, ("If-None-Match", "*"), body=b"{}") for _ in range(2)]
+    assert (first.status, second.status, b"bucket_exists" in second.body) == (201, 409, True)
+    assert (await ask(port, "PUT", path, body=b"{}")).status == 201
