@@ -10,7 +10,7 @@ on a replica without asking the others first.
 A removed version of a versioned file says itself when it was last current, and which version it had replaced.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from itertools import pairwise
@@ -146,7 +146,8 @@ class Timeline:
         if not self._writes:
             return None
         index = max((index for index, write in enumerate(self._writes) if write.time <= time), default=-1)
-        if any(write.time > now for write in self._writes[index + 1 : index + 2]):
+        later = self._writes[index + 1 :]
+        if later and (later[0].time > now or _hides_writes(later)):
             return NoVersion.GAP
         return self._after(index, time)
 
@@ -245,6 +246,17 @@ def _is_unbroken(write: _Write, following: _Write, time: int) -> bool:
     if following.follows > write.stamp.time or write.stamp.time < following.preceded <= time:
         return False
     return following.follows == write.stamp.time or (write.is_confirmed and not following.is_decided)
+
+
+def _hides_writes(writes: Sequence[_Write]) -> bool:
+    """Return whether missing writes may have an earlier date than the first of these, although they came after it.
+
+    A later write with an earlier date shows that a fast clock has dated the first one.
+    """
+    return any(
+        following.time < writes[0].time and following.follows > write.stamp.time
+        for write, following in pairwise(writes)
+    )
 
 
 def _is_hollow(kept: Kept) -> bool:

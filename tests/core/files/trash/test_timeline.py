@@ -102,6 +102,26 @@ def test_a_write_from_a_wrong_clock_was_made_at_an_unknown_time():
     assert [*states(past, 199, 200), shown(past.before(dated.stamp))] == [100, 9_000_000, 100]
 
 
+@pytest.mark.parametrize(
+    ("fast_ms", "kept", "expected"),
+    [
+        (900, [0, 1, 2], [100, 901, 902]),
+        (900, [0], [GAP, GAP, 902]),
+        (150, [0], [100, GAP, 902]),
+    ],
+)
+def test_a_fast_clock_does_not_stretch_a_version_over_missing_writes(fast_ms, kept, expected):
+    """The entry that the fast clock has ended expires last, after those of the later writes."""
+    chain = (
+        put(100),
+        put(900, provenance=by(follows=100, dated_ms=fast_ms)),
+        put(901, provenance=by(follows=900, dated_ms=200)),
+        put(902, provenance=by(follows=901, dated_ms=300)),
+    )
+    rows = [row(*pair) for pair in pairwise(chain)]
+    assert states(timeline(chain[-1], *(rows[one] for one in kept)), 120, 250, 350) == expected
+
+
 def test_a_write_that_only_a_context_shows_ends_the_one_before():
     new = put(300, 100)
     past = timeline(new, row(put(100), new), context={"n2": hybrid_time(200), "n3": hybrid_time(50)})
