@@ -2,9 +2,10 @@
 
 import asyncio
 import os
+import shutil
 import time
 from collections.abc import AsyncIterator, Collection, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, suppress
 from datetime import UTC, datetime
 from functools import partial
 
@@ -136,6 +137,7 @@ class Pass:
 
     @contextmanager
     def _reporting(self) -> Iterator[Report]:
+        """Write the report on the first drive. The others get a copy of a finished one, since any disk can be lost."""
         with self._report_path.open("w", encoding="utf-8") as file:
             report = Report(lambda line: file.write(f"{line}\n"))
             drives = " ".join(self._kept.state.drives)
@@ -143,6 +145,13 @@ class Pass:
             yield report
             file.flush()
             os.fsync(file.fileno())
+        for copy in (store / REPORT_FILE for store in self._kept.stores[1:]):
+            try:
+                shutil.copy2(self._report_path, copy)
+            except OSError:
+                # That disk may be full or failing, and a part must not pass for the newest report.
+                with suppress(OSError):
+                    copy.unlink()
 
     async def _begin(self, survey: Survey, report: Report, digests: dict[str, str]) -> Collection[str] | None:
         """Record what the store follows before it is touched. For one that has served, return the new buckets."""

@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import shutil
 import signal
 import subprocess
 import time
@@ -36,7 +37,11 @@ def test_import_shows_its_progress_and_result_and_no_log(tmp_path):
     assert not [line for line in lines if "timestamp" in line or ".dynafs" in line]
     assert any("the volume has 1 bucket, 2 versions" in line for line in lines)
     assert "note: going back" in passed(*advised(lines[-1], "minio report")[0])
-    assert "note: going back" in passed("minio", "report", volume.drives[1])
+    report = passed("minio", "report", volume.drives[1])
+    assert "note: going back" in report
+    shutil.rmtree(volume.drives[0])
+    volume.drives[0].mkdir()
+    assert passed("minio", "report", *volume.drives) == report, "the report outlasts the first disk"
 
 
 def test_start_answers_probes_beside_an_import_and_takes_the_store_over(tmp_path):

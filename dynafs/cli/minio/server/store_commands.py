@@ -22,13 +22,13 @@ def drives_in(words: Sequence[str]) -> list[Path]:
 
 
 def report_lines(stores: Sequence[Path]) -> Iterator[str]:
-    """Yield the report of the last pass. That is in the drive which the pass was given first."""
+    """Yield the report of the last pass. That of a refused pass is only on the drive which it was given first."""
     state = read_state(stores)
     others = [drive / STORE_FOLDER for drive in state.paths] if state and state.is_in_place else []
     # The state may have the paths of a container, at which its host has another volume.
     known = [*stores, *others] if stores[0].absolute() in others else stores
     if not (reports := [store / REPORT_FILE for store in known if os.path.lexists(store / REPORT_FILE)]):
-        raise StoreRefused("there is no report of an import; name all drives, as for `dynafs minio server`")
+        raise StoreRefused("these drives have no report of an import; if there are more, name them all")
     with max(reports, key=lambda path: path.stat().st_mtime_ns).open(encoding="utf-8", errors="replace") as file:
         yield from (line.removesuffix("\n") for line in file)
 
