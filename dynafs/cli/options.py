@@ -10,11 +10,13 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Annotated, Any
+from urllib.parse import urlsplit
 
 import typer
 
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import err
+from dynafs.config.addresses import is_loopback_host
 from dynafs.config.endpoint import ENDPOINT_FILE, MANAGED_FOLDER, Endpoint, read_endpoint
 from dynafs.config.imported_store import store_in
 from dynafs.config.user_files import read_text, user_path
@@ -92,7 +94,10 @@ def _local_node(context: typer.Context) -> Endpoint | None:
 def link_base(context: typer.Context, url: str) -> str:
     """Return the beginning of links for others: the URL of a command, or the advertised one if --data chose it."""
     node = _local_node(context)
-    return url if node is None else node.public_url
+    base = url if node is None else node.public_url
+    if is_loopback_host(urlsplit(base).hostname or ""):
+        err.warn("only this machine can open the link; for others, start the node with --advertise, or give its --url")
+    return base
 
 
 def _connection(context: typer.Context, parameter: typer.CallbackParam, value: str) -> str:

@@ -10,6 +10,7 @@ __all__ = [
     "client_network",
     "has_host_name",
     "is_loopback",
+    "is_loopback_host",
     "is_unspecified",
     "is_within",
     "joined",
@@ -36,7 +37,11 @@ def has_host_name(address: str) -> bool:
 
 def is_loopback(address: str) -> bool:
     """Return whether only this machine can reach HOST:PORT."""
-    host, _ = split_address(address)
+    return is_loopback_host(split_address(address)[0])
+
+
+def is_loopback_host(host: str) -> bool:
+    """Return whether a name or an IP address stands for the machine that uses it."""
     try:
         return ipaddress.ip_address(host).is_loopback
     except ValueError:

@@ -125,7 +125,9 @@ async def test_links_have_the_advertised_address_and_its_certificate(start):
         upload = (await run(founder[0], "share", "--put", "photos/a")).replace(NAME, "127.0.0.1")
         assert (await session.put(upload, data=b"a lake", ssl=trust, server_hostname=NAME)).status == 201
         for (data, port, _), host in ((founder, NAME), (joined, "b.example")):
-            link = await run(data, "share", "photos/a")
+            code, link, err = await dynafs("--data", data, "share", "photos/a")
+            link = link.strip()
+            assert (code, err) == (0, ""), "others can open this link, so it needs no warning"
             assert link.startswith(f"https://{host}:{port}/v1/files/photos/a?")
             async with session.get(link.replace(host, "127.0.0.1"), ssl=trust, server_hostname=host) as response:
                 assert await response.read() == b"a lake"

@@ -40,6 +40,12 @@ async def test_links_are_made_listed_and_revoked(run):
     assert "links" not in (await run("public", "list"))[2]
 
 
+@pytest.mark.parametrize("target", ["photos/trip/", "photos/trip/a"])
+async def test_a_link_on_loopback_comes_with_a_warning(run, target):
+    code, _, err = await run("share", target)
+    assert (code, "only this machine can open" in err) == (0, True)
+
+
 async def test_no_link_is_printed_that_finds_nothing(run):
     code, out, err = await run("share", "photos/trip")
     assert (code, out, "dynafs share photos/trip/" in " ".join(err.split())) == (2, "", True)
