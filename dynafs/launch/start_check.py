@@ -49,6 +49,7 @@ NO_WAY_BACK = (
     f"once all nodes have started dynafs {__version__}, none can go back to {RELEASE_MIN}, unless one of them "
     f"postpones that with node.postpone_upgrade = true or {POSTPONE_VARIABLE}=true"
 )
+POSTPONED = f"this node postpones the upgrade, so all nodes can still go back to {RELEASE_MIN}"
 
 
 class StartCheck(msgspec.Struct):
@@ -133,8 +134,9 @@ def _check(settings: Settings, found: StartCheck, *, with_peers: bool) -> None:
     check_backend(state)
     identity = read_identity(path, settings.cluster.id, settings.node.name)
     is_finished = state is not None and SAFE_DEFAULTS.is_enabled(state)
-    if identity is not None and not (is_finished or settings.node.postpone_upgrade or NO_WAY_BACK in found.warnings):
-        found.warnings.append(NO_WAY_BACK)
+    way_back = POSTPONED if settings.node.postpone_upgrade else NO_WAY_BACK
+    if identity is not None and not (is_finished or way_back in found.warnings):
+        found.warnings.append(way_back)
     if not with_peers:
         return
     if identity is None:

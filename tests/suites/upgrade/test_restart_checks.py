@@ -204,6 +204,7 @@ async def test_question_follows_the_warning_that_there_is_no_way_back(nodes: Pat
     _, err = await process.communicate(b"n\n")
     checks, _, ending = " ".join(err.decode().split()).partition("Restart all nodes, one after another?")
     assert ("none can go back to 1.2.0" in checks, "aborted" in ending) == (True, True), err
+    assert (checks.count("postpones the upgrade"), "n1: this node postpones the upgrade" in checks) == (1, True), err
 
 
 async def test_command_of_1_2_rolls_to_this_release_and_back(nodes: PatientCluster, tmp_path: Path) -> None:
