@@ -14,9 +14,10 @@ from dynafs.cluster.admission.tickets import next_turn
 from dynafs.core.access import ANONYMOUS_ID, AccessKey
 from dynafs.core.access.owned_buckets import owner_of
 from dynafs.core.access.policy.bucket_rules import rules_of
-from dynafs.core.access.policy.ways import FoundAcls, Place, WaySource, without_unrelated
+from dynafs.core.access.policy.ways import FoundAcls, Place, WaySource
 from dynafs.core.access.records import AccountRecord, AnonymousRecord, KeyRecord, LinkRecord
 from dynafs.core.access.teams.effective import effective_key, own_key
+from dynafs.core.access.teams.related import without_unrelated
 from dynafs.core.access.teams.roster import Roster
 from dynafs.core.files import FileName, Version
 from dynafs.core.files.acls import PRIVATE, PUBLIC_READ, acl_of

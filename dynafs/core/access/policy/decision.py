@@ -61,27 +61,35 @@ class Decision(NamedTuple):
         return not self.is_allowed and self.statement is not None and self.source != "public_access_block"
 
     @property
+    def statement_name(self) -> str:
+        """The deciding statement and its policy, for people."""
+        statement = f"Statement[{self.statement}]" + (f" ({self.sid[:100]!r})" if self.sid else "")
+        if self.origin:
+            return f"{statement} of {self.origin.subject}"
+        policy = f"the policy of bucket {self.scope}" if self.scope else "the bucket's policy"
+        return {
+            "key_policy": f"{statement} of the key's policy",
+            "session": f"{statement} of the session policy",
+            "account": "the service account's policy",
+            "public_access_block": f"{statement} of the bucket's policy",
+        }.get(self.source, f"{statement} of {policy}")
+
+    @property
     def reason(self) -> str:
         """What decided, for people."""
-        statement = f"Statement[{self.statement}]" + (f" ({self.sid[:100]!r})" if self.sid else "")
-        verb = "allows" if self.is_allowed else "denies"
+        by_statement = f"{self.statement_name} {'allows' if self.is_allowed else 'denies'} it"
         if self.origin:
-            return f"{statement} of {self.origin.subject} {verb} it"
-        policy = f"the policy of bucket {self.scope}" if self.scope else "the bucket's policy"
+            return by_statement
         return {
             "operator": "operators may do this",
             "grant": f"the key's grant on {self.scope or 'the cluster'} allows it",
             "owner": "the key created the bucket",
             "acl": f"the public grant on {self.scope} allows it",
-            "key_policy": f"{statement} of the key's policy {verb} it",
-            "bucket_policy": f"{statement} of {policy} {verb} it",
-            "session": f"{statement} of the session policy denies it"
-            if self.is_denied
-            else "the session may not do this",
-            "account": "the service account's policy denies it"
-            if self.is_denied
-            else "the service account's policy does not allow it",
-            "public_access_block": f"RestrictPublicBuckets disables {statement} of the bucket's policy",
+            "key_policy": by_statement,
+            "bucket_policy": by_statement,
+            "session": by_statement if self.is_denied else "the session may not do this",
+            "account": by_statement if self.is_denied else "the service account's policy does not allow it",
+            "public_access_block": f"RestrictPublicBuckets disables {self.statement_name}",
             "public_file": "the object's ACL is public-read" + (self.scope and f", but {self.scope} suspends that"),
             "private_file": "the object's ACL is private, so public grants and statements do not apply",
             "old_version": "public grants open no old versions in this bucket; a policy can allow s3:GetObjectVersion",

@@ -72,6 +72,11 @@ class Statement:
         """Whether it depends on the tags of the stored file."""
         return any(test.key.startswith(EXISTING_TAG) for one in (self, *self.unless) for test in one.conditions)
 
+    def may_concern(self, bucket: str) -> bool:
+        """Return False if it certainly applies to nothing in a bucket."""
+        start = f"{bucket}/"
+        return any(start.startswith(one) or one.startswith(start) for one in self.starts)
+
     def matches(self, facts: ConditionFacts) -> bool | None:
         """Return whether it applies to a request for one of its actions, None if that is not known yet.
 

@@ -25,12 +25,10 @@ from dynafs.core.access.policy.evaluation import allowed_by_policies, decided_by
 from dynafs.core.access.policy.file_acls import ON_VERSIONS, depends_on_acl
 from dynafs.core.access.policy.patterns import rests_after, substituted
 from dynafs.core.access.policy.request import ConditionFacts, Request
-from dynafs.core.access.policy.statements import NO_ADMIN_RULES, Policy, Statement
-from dynafs.core.access.records import AccessRecord, GroupRecord, LinkRecord, PolicyRecord
+from dynafs.core.access.policy.statements import Policy, Statement
+from dynafs.core.access.records import LinkRecord
 from dynafs.core.access.rights import BucketRight, Right
 from dynafs.core.access.session import is_owner
-from dynafs.core.access.teams.records import BUILT_IN
-from dynafs.core.access.teams.roster import Roster
 
 #: {action: its word for people}. Whoever may set the bucket's policy can allow themselves the others.
 ACTIONS = {
@@ -379,25 +377,6 @@ class Place:
                 yield from (one._replace(reason="what its own policy does not allow") for one in doubts)
 
 
-def without_unrelated(roster: Roster, bucket: str) -> Roster:
-    """Return a roster without the named policies and groups that say nothing about a bucket, which are slow to join."""
-
-    def is_related(record: AccessRecord) -> bool:
-        if isinstance(record, GroupRecord):
-            return record.is_disabled or any(map(is_related, roster.policies_of(record).values()))
-        if not isinstance(record, PolicyRecord) or record.id in BUILT_IN or not (policy := record.parsed_policy):
-            return True
-        return policy.admin != NO_ADMIN_RULES or any(_may_concern(one, bucket) for one in policy.statements)
-
-    return Roster(filter(is_related, roster.records.values()))
-
-
-def _may_concern(statement: Statement, bucket: str) -> bool:
-    """Return False if a statement certainly applies to nothing in a bucket."""
-    start = f"{bucket}/"
-    return any(start.startswith(one) or one.startswith(start) for one in statement.starts)
-
-
 def _unknown(_: str) -> None:
     """A `RequestContext` without any known value."""
 
@@ -413,12 +392,12 @@ def _granted_by(rights: tuple[BucketRight, ...], *, is_public: bool, is_folder: 
 
 
 def _name_of(source: Source, statement: Statement) -> str:
-    return decided_by(source, statement).reason.removesuffix(" allows it").removesuffix(" denies it")
+    return decided_by(source, statement).statement_name
 
 
 @lru_cache(maxsize=256)  # the members of a team share their policy
 def _policy_doors(policy: Policy, bucket: str) -> list[_Door]:
-    return [_statement_door(one, None) for one in policy.statements if not one.is_deny and _may_concern(one, bucket)]
+    return [_statement_door(one, None) for one in policy.statements if not one.is_deny and one.may_concern(bucket)]
 
 
 def _statement_door(statement: Statement, alone: BucketRules | None) -> _Door:
