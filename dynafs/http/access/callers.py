@@ -348,7 +348,7 @@ class Callers:
         if claim is None:
             raise RequestInvalid("signature", "the query has no signature that can be read")
         if claim.expires_unix_s * 1000 <= self._clock.wall_ms():
-            raise await self.explained(Unauthorized("the signed URL has expired; ask for a new one"), [claim.key_id])
+            raise await self.explained(Unauthorized("this link has expired; ask for a new one"), [claim.key_id])
         caller = await self.holder(claim.key_id)
         if caller is None or not claim.is_valid(caller.secret, method, unquote(path), fields):
             message = "the URL was not signed for this request, or its key was revoked"

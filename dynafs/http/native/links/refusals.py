@@ -38,7 +38,7 @@ def link_refusal(request: Request, error: errors.DynafsError) -> tuple[int, dict
         return None
     status, fields, _ = error_parts(error)
     if isinstance(error, _TOLD):
-        message = error.message.replace("the signed URL", "this link")
+        message = error.message
     elif isinstance(error, errors.QuotaExceeded):
         message = _NO_ROOM
     else:
