@@ -1,5 +1,6 @@
 """The upgrade notes switch the Python of a node's environment while the node runs."""
 
+import re
 import shutil
 import subprocess
 import sys
@@ -20,7 +21,7 @@ def test_node_restarts_by_the_name_that_it_was_started_with(tmp_path, name):
         (environment / "bin" / link).symlink_to(shutil.which("false") if link == name else name)
     notes = (ROOT / "dynafs/docs/reference/upgrade-notes.md").read_text()
     recipe = "\n".join(line for line in notes.splitlines() if line.startswith("    ") and "/opt/dynafs" in line)
-    script = recipe.partition(" && /opt/dynafs/bin/pip")[0].replace("-m venv", "-m venv --without-pip")
+    script = re.sub(r" && /opt/dynafs/bin/pip .*", "", recipe).replace("-m venv", "-m venv --without-pip")
     variables = {"PATH": f"{programs}:/usr/bin:/bin"}
     subprocess.run(["sh", "-ec", script.replace("/opt/dynafs", str(environment))], env=variables, check=True)
     started = subprocess.check_output([environment / "bin" / name, "-c", "import sys; print(sys.prefix)"], text=True)
