@@ -47,7 +47,8 @@ def read_endpoint(data: Path) -> Endpoint:
         found = msgspec.json.decode(path.read_bytes(), type=Endpoint)
     except FileNotFoundError:
         advice = (
-            "if it is still starting, try again in a moment. If its files in managed/ were lost, restart it. "
+            "if it is still starting, try again in a moment. If this disk has failed, name another one. "
+            "If its files in managed/ were lost, restart it. "
             "A node that runs with --config and its own token keeps no credentials there: set DYNAFS_URL to its "
             "address and DYNAFS_TOKEN to its http.token, and make an access key with `dynafs key create`"
         )
