@@ -27,8 +27,6 @@ from dynafs.errors import ConfigError, StoreRefused
 from dynafs.launch.runtime import named
 from dynafs.local.storage.directory import DataDirectory
 
-pytestmark = pytest.mark.everyday
-
 ROOT = Path(__file__).parents[2]
 Tables = Mapping[str, object]
 SECRETS = {"DYNAFS_CLUSTER_SECRET": "0123456789abcdef", "DYNAFS_HTTP_TOKEN": "token"}

@@ -90,7 +90,6 @@ async def test_cluster_that_runs_keeps_its_settings(tmp_path: Path, foreign_serv
         running.close()
 
 
-@pytest.mark.everyday
 async def test_cluster_with_a_token_has_its_s3_key_and_curl_examples(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setenv("DYNAFS_HTTP_TOKEN", "a-token-for-the-login-page")
     process = await start_dev("--nodes", 1, "--port", dev_port(1), cwd=tmp_path)

@@ -38,7 +38,6 @@ async def restored_secrets(tmp_path):
     return {key_id: key.secret for key_id, key in spec.access_keys.items()}
 
 
-@pytest.mark.everyday
 @pytest.mark.parametrize(
     ("given", "shown"),
     [("9999-12-31T23:00:00-08:00", "9999-12-31T23:59:59.999"), ("9999-12-31T23:00:00+08:00", "9999-12-31T15:00:00")],
@@ -61,7 +60,6 @@ async def test_stored_expiry_after_9999(store, services):
     assert "expires = 9999-12-31T23:59:59" in await store.run("export")
 
 
-@pytest.mark.everyday
 @pytest.mark.parametrize(
     "secrets",
     [
@@ -103,7 +101,6 @@ async def test_size_limit_of_a_file_holds_for_both_commands(store, services, mon
     assert Path("saved.toml").read_text() == exported
 
 
-@pytest.mark.everyday
 async def test_apply_fails_for_what_it_leaves_out_and_does_the_rest(store):
     text = '[cluster]\nencryption = "all"\n[buckets.demo]\nr = 3\nw = 3\nfor_copies = 3\n'
     for _ in range(2):
@@ -112,7 +109,6 @@ async def test_apply_fails_for_what_it_leaves_out_and_does_the_rest(store):
     assert json.loads(await store.apply("[buckets.demo]", "--json"))["not_applied"] == []
 
 
-@pytest.mark.everyday
 @pytest.mark.parametrize("scope", ["demo/press", "de*"])
 async def test_apply_fails_if_a_bucket_stays_more_public_than_the_file_says(store, operator, scope):
     private = "[buckets.demo]\npublic = []\n"
@@ -123,7 +119,6 @@ async def test_apply_fails_if_a_bucket_stays_more_public_than_the_file_says(stor
     await store.apply(private, "--prune", "--yes")
 
 
-@pytest.mark.everyday
 async def test_user_cannot_evade_pruning_unnoticed_by_making_an_account(store, services):
     await services.accounts.create(ROOT_KEY, "alice", AccountTerms(), "robot")
     await store.apply("[buckets.demo]\n[keys.alice]", "--prune", "--yes")

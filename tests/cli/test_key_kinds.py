@@ -13,7 +13,6 @@ from tests.support.cli.specs import TOKEN, operator, store, workplace
 
 __all__ = ["operator", "store", "workplace"]
 
-pytestmark = pytest.mark.everyday
 
 SECRET = "the-secret-of-alice"
 ACCOUNT = ("alice-ci is a service account of alice", "`dynafs account set alice-ci")

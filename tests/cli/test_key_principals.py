@@ -12,7 +12,6 @@ from tests.support.cli.specs import SECRET, operator, store, workplace
 from tests.support.policy_documents import document, key_document, statement
 
 __all__ = ["operator", "store", "workplace"]
-pytestmark = pytest.mark.everyday
 KEY = UserRecord(id="builder")
 STORED = json.loads(key_document(statement()))
 

@@ -61,7 +61,6 @@ async def test_restore_says_why_a_version_is_missing(client):
         assert "some objects existed then, but their versions of that time were removed" in text
 
 
-@pytest.mark.everyday
 async def test_removed_newest_version_leaves_a_gap(client):
     await client.put("work", "a", b"older")
     good, then = await client.put("work", "a", b"good"), await moment()
@@ -77,7 +76,6 @@ async def test_removed_newest_version_leaves_a_gap(client):
     assert (code, "the remaining versions show no change since then" in err) == (0, True)
 
 
-@pytest.mark.everyday
 @pytest.mark.parametrize("older", ["version", "marker", "current again"])
 async def test_version_removed_between_two_others_leaves_a_gap(client, tmp_path, older):
     await client.put("work", "a", b"older")
@@ -101,7 +99,6 @@ async def test_version_removed_between_two_others_leaves_a_gap(client, tmp_path,
     assert await current(client, "work") == ({} if older == "marker" else {"a": b"older"})
 
 
-@pytest.mark.everyday
 async def test_rule_that_keeps_the_newest_versions_fails_only_a_restore_that_lacks_one(client):
     removed, lost = await client.put("work", "a", b"1"), await moment()
     await client.put("work", "a", b"2")
@@ -115,7 +112,6 @@ async def test_rule_that_keeps_the_newest_versions_fails_only_a_restore_that_lac
     assert await current(client, "work") == {"a": b"2"}
 
 
-@pytest.mark.everyday
 @pytest.mark.parametrize("command", ["ls work", "ls -r work --json", "get -r work {}"])
 async def test_view_of_the_past_fails_if_it_may_be_incomplete(client, tmp_path, command):
     command = command.format(tmp_path / "past")
@@ -131,7 +127,6 @@ async def test_view_of_the_past_fails_if_it_may_be_incomplete(client, tmp_path, 
     assert (code, bool(out), "may be missing" in err) == (1, True, True)
 
 
-@pytest.mark.everyday
 async def test_time_before_the_bucket_is_refused_in_every_way(client):
     await client.put("work", "a", b"good")
     for option in ("", "--strict"):

@@ -8,7 +8,6 @@ from dynafs.client import DynafsClient
 from tests.support.cli.in_process import dynafs
 from tests.support.contract.visitors import Visitor
 
-pytestmark = pytest.mark.everyday
 TOKEN = "a-token-of-good-length"
 
 

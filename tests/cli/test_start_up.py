@@ -99,7 +99,6 @@ def test_typo_gets_a_suggestion():
     assert "Did you mean 'restore'" in CliRunner().invoke(app, ["restor"]).stderr
 
 
-@pytest.mark.everyday
 def test_help_lists_the_everyday_commands_and_one_for_each_question():
     text = CliRunner().invoke(app, ["--help"]).stdout
     listed = set(re.findall(r"^  ([a-z]\S+)  ", text, re.MULTILINE))

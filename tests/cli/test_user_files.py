@@ -18,8 +18,6 @@ from dynafs.local.storage.directory import DataDirectory
 from tests.support.cli.folders import files_in, make_folder
 from tests.support.cli.in_process import dynafs
 
-pytestmark = pytest.mark.everyday
-
 SECRET = "0123456789abcdef"
 SETTINGS = """
 [node]

@@ -37,7 +37,6 @@ async def withdraw(store, operator, way, key_id="app"):
 
 
 @pytest.mark.parametrize("way", WAYS)
-@pytest.mark.everyday
 async def test_apply_names_a_withdrawn_secret_and_does_the_rest(store, operator, way):
     await store.apply(FILE + ACCOUNT)
     await withdraw(store, operator, way)

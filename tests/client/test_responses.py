@@ -19,8 +19,6 @@ from tests.support.local_cluster import shares_cluster
 from tests.support.native.odd_servers import answering, json_answer
 from tests.support.ports import free_port
 
-pytestmark = pytest.mark.everyday
-
 WRONG_JSON = [
     b"", b"[]", b"null", b"{}", b"\xff\xfe", b'{"jobs": 1}', b'{"jobs": [1]}', b'{"jobs": [{}], "seen_by": "n1"}',
     b'{"jobs": NaN}', b'{"x": 1e999}', b"[" * 100_000, b'{"x": ' * 5_000, b"<html>", b'{"files": {}, "prefixes": []}',

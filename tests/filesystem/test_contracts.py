@@ -13,8 +13,6 @@ from dynafs.objects.gateway import BodyInfo, Write
 from dynafs.objects.gateway.files import FileGateway
 from tests.support.fsspec_coroutines import mv_file
 
-pytestmark = pytest.mark.everyday
-
 
 def mark(fs, folder: str, body: bytes = b"") -> None:
     """Store a folder marker, as S3 clients do."""

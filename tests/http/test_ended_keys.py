@@ -32,8 +32,6 @@ from tests.support.ports import free_port
 from tests.support.versioned_world import run_with_bucket
 from tools.bench.s3_requests import REGION, Signer
 
-pytestmark = pytest.mark.everyday
-
 TOKEN = "a-token-of-good-length"
 LASTS_MS = 60_000
 ENDINGS = ("its time comes", "it is expired", "it is revoked", "it is disabled")

@@ -19,8 +19,6 @@ from dynafs.launch.dev_certificate import prepare_certificate
 from dynafs.local.threads.sockets import LentSocket
 from tests.support.waiting import WAIT_S_MAX, until
 
-pytestmark = pytest.mark.everyday
-
 DATA = os.urandom(3 << 20)
 
 

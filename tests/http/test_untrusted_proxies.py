@@ -8,7 +8,7 @@ from tests.support.contract.deployment import deploy
 from tests.support.contract.policies import bucket_policy, document, refused, statement
 from tests.support.contract.write_requests import fast_path
 
-pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 OFFICE, OUTSIDER = {"aws:SourceIp": ["127.0.0.0/8", "10.0.0.0/8"]}, "192.0.2.1"
 INSIDE = [

@@ -15,7 +15,6 @@ pytestmark = shares_cluster
 SHORT = {"ObjectLockMode": "GOVERNANCE", "ObjectLockRetainUntilDate": TOMORROW}
 
 
-@pytest.mark.everyday
 async def test_target_without_object_lock_is_refused_unless_that_loss_is_allowed(here, there, bucket):
     await here.create(bucket, locked=True)
     await here.write(bucket, "a", **SHORT)

@@ -31,7 +31,6 @@ def encrypting(document=None):
     return intercept
 
 
-@pytest.mark.everyday
 @pytest.mark.parametrize("document", [AMAZONS, None])
 async def test_plain_copies_are_refused_unless_they_are_allowed(here, there, bucket, document):
     await here.create(bucket)

@@ -58,7 +58,6 @@ async def shown(store, bucket):
     return {name for name, target in targets.items() if await anonymous(store, target) == 200}
 
 
-@pytest.mark.everyday
 async def test_copy_stays_private_where_minios_policy_would_show_more(minio, there, bucket):
     name = fill_minio(minio, *HIDING)
     assert await shown(minio, name) == OPEN

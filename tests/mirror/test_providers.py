@@ -38,7 +38,6 @@ class VersionsFirst(Hosted):
         return sorted(page, key=lambda one: one.body is None)
 
 
-@pytest.mark.everyday
 async def test_backup_with_regrouped_markers_is_complete_and_loses_nothing(here, bucket, hosted, lose_state):
     async with hosted(store := Backblaze()) as location:
         await here.write(bucket, "a-bc")

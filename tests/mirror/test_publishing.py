@@ -52,7 +52,6 @@ async def open_by(store, bucket, way):
         await publish(store, bucket, way)
 
 
-@pytest.mark.everyday
 @both_ways
 async def test_copy_is_public_only_with_the_option(here, there, bucket, way):
     await here.create(bucket)
@@ -342,12 +341,7 @@ async def test_deleted_objects_are_not_published(here, there, bucket, way):
 
 
 @pytest.mark.parametrize(
-    ("closing", "way"),
-    [
-        pytest.param(closing, way, marks=[pytest.mark.everyday] if way == everyday_way else [])
-        for closing, everyday_way in (("close", "acl"), ("deny", "policy"), ("block", "acl"))
-        for way in ("policy", "acl")
-    ],
+    ("closing", "way"), [(closing, way) for closing in ("close", "deny", "block") for way in ("policy", "acl")]
 )
 async def test_target_closes_before_the_first_copy(here, there, bucket, way, closing):
     await here.create(bucket)

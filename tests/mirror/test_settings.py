@@ -107,7 +107,6 @@ def keeping(days):
     return [EXPIRY["Rules"][0] | {"NoncurrentVersionExpiration": {"NoncurrentDays": days}}]
 
 
-@pytest.mark.everyday
 @pytest.mark.parametrize("was_equal", [False, True])
 async def test_rules_that_the_mirror_has_not_written_stay(here, there, bucket, was_equal):
     route = f"here:{bucket}", "there:"

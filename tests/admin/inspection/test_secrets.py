@@ -12,8 +12,6 @@ from dynafs.local.observe.recent_log import EVENT_LENGTH_MAX, LEVEL_EVENTS_MAX, 
 from tests.support.local_cluster import SECRET
 from tests.support.lost_nodes import run
 
-pytestmark = pytest.mark.everyday
-
 #: Settings with free text that is no secret. A new one goes here, or into SECRET_FIELDS.
 PUBLIC = {
     "node": "name data_dir listen advertise zone machine disk",

@@ -24,7 +24,6 @@ async def until_held_up(cluster, reason):
     assert reason in await said(cluster, "space")
 
 
-@pytest.mark.everyday
 async def test_paused_jobs_and_lost_writes_are_named_until_they_end(deleted):
     for job in ("compaction", "collection"):
         await said(deleted, "jobs", "--node", "n2", "--pause", job)

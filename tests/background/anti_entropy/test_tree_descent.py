@@ -9,8 +9,6 @@ import pytest
 from dynafs.background.anti_entropy.tree_descent import Descent, Ranges
 from dynafs.core.ring import LEAF_COUNT
 
-pytestmark = pytest.mark.everyday
-
 PAGE_RANGES = 128
 
 

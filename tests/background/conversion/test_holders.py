@@ -20,8 +20,6 @@ from tests.support.scripted_nodes import broken, followed, on_nodes, once, run_o
 from tests.support.simulated.removals import run
 from tests.support.world_steps import renew_ring
 
-pytestmark = pytest.mark.everyday
-
 
 @pytest.fixture(autouse=True)
 def small_stripes_and_pages(monkeypatch):

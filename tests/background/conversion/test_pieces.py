@@ -18,8 +18,6 @@ from tests.support.scripted_conversion import WORLD, Piece, in_both_directions, 
 from tests.support.scripted_nodes import OWNERS, broken, delayed, each, followed, on_nodes, served, settle
 from tests.support.world_steps import renew_ring
 
-pytestmark = pytest.mark.everyday
-
 OTHER_UPLOAD = b"v" * 16
 
 

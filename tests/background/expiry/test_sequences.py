@@ -115,9 +115,7 @@ WEIGHTS = {
 }
 
 
-@pytest.mark.parametrize(
-    "seed", [pytest.param(seed, marks=[] if seed % 2 else [pytest.mark.everyday]) for seed in range(12)]
-)
+@pytest.mark.parametrize("seed", range(12))
 def test_nothing_is_deleted_unless_the_last_chosen_rules_call_it_due(seed, monkeypatch):
     monkeypatch.setattr("dynafs.background.expiry.pauses.START_HOLD_S", 0)
 

@@ -2,8 +2,6 @@
 
 import os
 
-import pytest
-
 from dynafs.client import DynafsClient
 from dynafs.core.files import FileName
 from dynafs.core.wire.messages.records import StoreRecord
@@ -34,7 +32,6 @@ async def test_objects_that_come_and_go_during_an_absence_leave_nothing(make_clu
     await until_freed(cluster, bodies)
 
 
-@pytest.mark.everyday
 async def test_delete_overwrite_and_purge_count_after_a_crash_before_their_release(make_cluster, monkeypatch):
     monkeypatch.setattr(ReferenceNotifier, "on_replaced", lambda *_: None)
     cluster = make_cluster(count=1, n=1, r=1, w=1, healing=QUICK)
@@ -71,7 +68,6 @@ async def test_write_that_arrives_after_its_successor_counts_as_overwritten(make
     await until_freed(cluster, [body])
 
 
-@pytest.mark.everyday
 async def test_write_under_suspended_versioning_ends_only_the_null_version(make_cluster):
     cluster = make_cluster(count=1, n=1, r=1, w=1, healing={"trash_keep_s": 0})
     await cluster.start()

@@ -32,8 +32,6 @@ from tests.support.simulated.replicas import (
 )
 from tests.support.world_steps import block, stage_of
 
-pytestmark = pytest.mark.everyday
-
 IDS = [chunk_id_of(b"%d" % number) for number in range(12)]
 HISTORY = History(at(10).time, at(10).time)
 

@@ -21,8 +21,6 @@ from dynafs.sim.environment.loss_file import SimLossFile
 from tests.support.versioned_world import name_of, run_with_bucket
 from tests.support.world_steps import block, record_of, run_job
 
-pytestmark = pytest.mark.everyday
-
 
 def paths_led_by(world, name):
     """Yield the paths of which a node is the first owner, and thus proposes the tombstones."""

@@ -3,7 +3,6 @@
 import asyncio
 import os
 
-import pytest
 from aiohttp import ClientSession
 
 from dynafs.core.files.name import FileName
@@ -27,7 +26,6 @@ async def grow(cluster: LocalCluster) -> Node:
     return cluster.nodes["n4"]
 
 
-@pytest.mark.everyday
 async def test_node_joins_and_another_leaves_while_files_are_read_and_written(
     make_cluster, session: ClientSession, monkeypatch
 ) -> None:

@@ -18,8 +18,6 @@ from tests.support.simulated.removals import KEY
 from tests.support.versioned_world import BUCKET, name_of, run_with_bucket, with_bucket
 from tests.support.world_steps import block, record_of, stage_of
 
-pytestmark = pytest.mark.everyday
-
 #: A hybrid time after all writes.
 LATER = 1 << 62
 

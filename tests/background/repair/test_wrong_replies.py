@@ -24,8 +24,6 @@ from tests.support.simulated.removals import ALONE, KEY, UPLOAD, run
 from tests.support.versioned_world import name_of, run_with_bucket
 from tests.support.world_steps import block, record_of, resume_ring, stage_of
 
-pytestmark = pytest.mark.everyday
-
 BODY = random.Random(0).randbytes(1024)
 CHUNK = chunk_id_of(BODY)
 

@@ -28,7 +28,6 @@ async def failures(session: ClientSession, url: str) -> dict[str, str]:
     return error["failures"]
 
 
-@pytest.mark.everyday
 async def test_node_that_lost_its_disk_refuses_reads_until_it_is_refilled(
     make_cluster, session: ClientSession, events: list[dict], monkeypatch
 ) -> None:

@@ -1,10 +1,6 @@
 """`dynafs minio import` binds its ports some time after it has chosen them."""
 
-import pytest
-
 from dynafs.cli.minio.server.network import free_address
-
-pytestmark = pytest.mark.everyday
 
 
 def test_imports_that_start_together_choose_different_ports():

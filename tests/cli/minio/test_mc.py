@@ -19,7 +19,6 @@ from tests.support.s3.servers import SECRET, shared_server, start_s3
 __all__ = ["start_s3"]
 
 shares_node = pytest.mark.asyncio(loop_scope="module")
-everyday = pytest.mark.everyday
 ALL_RIGHTS = {"*": ("admin",)}
 
 
@@ -332,7 +331,6 @@ async def test_command_begins_after_an_import(mc, image, store, line):
     assert not store.answers
 
 
-@everyday
 async def test_wait_lasts_for_an_import_and_for_the_start_after_it(store, capsys):
     store.answers += [(503, "ImportUnderWay")] * 3 * waiting.RETRIES_MAX + ["closed", "closed", (503, "SlowDown")]
     await asyncio.to_thread(waiting.wait_for_store, store.url)
@@ -340,7 +338,6 @@ async def test_wait_lasts_for_an_import_and_for_the_start_after_it(store, capsys
     assert 3 < len(set(re.findall(r"\d+ objects are left", capsys.readouterr().err))) < 20
 
 
-@everyday
 @pytest.mark.parametrize(
     ("first", "then", "tries"),
     [
@@ -356,7 +353,6 @@ async def test_other_failures_end_the_wait(store, first, then, tries):
     assert 100 - len(store.answers) == tries
 
 
-@everyday
 async def test_ready_waits_for_the_probe_or_for_an_answer_of_s3(store, monkeypatch):
     monkeypatch.setattr(waiting, "READY_TRIES_MAX", 4)
     for last, is_ready in (((200, ""), True), ((403, "AccessDenied"), True), ((503, ""), False)):

@@ -13,8 +13,6 @@ from dynafs.cluster.admission.sharing import Demand, is_safe
 from dynafs.errors import Overloaded
 from dynafs.sim.environment.loop import run_virtually
 
-pytestmark = pytest.mark.everyday
-
 
 class Caller:
     """A client that keeps the node waiting all the time or never, and lags behind for `lag_share` of that time."""

@@ -19,8 +19,6 @@ from dynafs.local.observe.supervision import name_of
 from dynafs.objects.catalog.listing_slots import ListingSlots
 from tests.support.waiting import WAIT_S_MAX
 
-pytestmark = pytest.mark.everyday
-
 seeded = pytest.mark.parametrize("seed", range(5))
 
 

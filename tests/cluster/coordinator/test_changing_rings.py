@@ -37,8 +37,6 @@ from tests.support.scripted_nodes import (
 )
 from tests.support.world_steps import renew_ring, resume_ring
 
-pytestmark = pytest.mark.everyday
-
 NAMES = ("n1", "n2", "n3", "n4")
 joining = on_nodes(nodes=4, founders=3)
 

@@ -4,7 +4,6 @@ import asyncio
 from itertools import product
 
 import msgspec
-import pytest
 
 from dynafs.cluster.coordinator.forwarding import Receipt
 from dynafs.core.causality import Stamp
@@ -48,8 +47,6 @@ from tests.support.scripted_nodes import (
     subsets,
     unsent,
 )
-
-pytestmark = pytest.mark.everyday
 
 
 async def stored_keys(nodes, count):

@@ -74,8 +74,6 @@ from tests.support.scripted_nodes import (
     unsent,
 )
 
-pytestmark = pytest.mark.everyday
-
 four_nodes = on_nodes(nodes=4)
 
 

@@ -23,8 +23,6 @@ from tests.support.scripted_nodes import (
     unsent,
 )
 
-pytestmark = pytest.mark.everyday
-
 HOUR_MS = 3_600_000
 
 

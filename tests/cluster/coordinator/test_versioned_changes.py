@@ -49,8 +49,6 @@ from tests.support.scripted_nodes import (
 )
 from tests.support.versioned_world import BUCKET
 
-pytestmark = pytest.mark.everyday
-
 HOLD = History(lock=Lock(legal_hold=True))
 
 

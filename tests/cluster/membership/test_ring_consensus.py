@@ -31,7 +31,6 @@ async def pause_ring_jobs(cluster) -> None:
     await until(lambda: all(job.status.state != "busy" for job in jobs))
 
 
-@pytest.mark.everyday
 async def test_decision_reaches_all_and_survives_a_restart(cluster) -> None:
     """All live members adopt a decided state at once, a stopped one when it returns. A ring change continues after a
     restart."""

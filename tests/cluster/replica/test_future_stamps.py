@@ -2,8 +2,6 @@
 
 import asyncio
 
-import pytest
-
 from dynafs.cluster.coordinator.shared_ceilings import RENEWED_MS
 from dynafs.core.files import FileName
 from dynafs.core.files.history.fields import History
@@ -12,8 +10,6 @@ from dynafs.errors import ClockSkewed, NewerStored, Promised, RingOutdated
 from dynafs.sim.environment.clock import EPOCH_MS
 from tests.support.overtaking import overtake_reply
 from tests.support.simulated.replicas import OK, at, file, on_nodes, outcome, record, tombstone
-
-pytestmark = pytest.mark.everyday
 
 SKEW_S = 60
 HOUR_S = 3600

@@ -21,7 +21,6 @@ from tests.support.xl_volumes import (
 )
 
 __all__ = ["store"]
-pytestmark = pytest.mark.everyday
 HOLD = {"x-amz-object-lock-legal-hold": "ON"}
 
 

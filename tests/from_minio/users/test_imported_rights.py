@@ -11,8 +11,6 @@ from dynafs.core.access.policy.evaluation import evaluate
 from dynafs.core.access.policy.request import Request
 from tests.support.cli.minio_policies import ALL, imported, statement
 
-pytestmark = pytest.mark.everyday
-
 LDAP = {"StringEquals": {"ldap:user": "x"}}
 
 

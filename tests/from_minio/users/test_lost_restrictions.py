@@ -13,8 +13,6 @@ from dynafs.from_minio.users.keys import KeyImport
 from tests.support.cli.minio_exports import changed
 from tests.support.cli.minio_policies import ALL, statement
 
-pytestmark = pytest.mark.everyday
-
 LONG = "n" * 129
 ACCOUNT = {"parent": "bob", "secretKey": "12345678", "status": "on"}
 

@@ -14,7 +14,6 @@ from dynafs.from_minio.volume.plain_walk import files_below
 from tests.support.xl_volumes import COMPRESSED, TIME_S, A, B, C, XlVolume, files_in_buckets, s2, versions_on
 from tools.stress.migration.old_formats import CONTAINERS, rewrite_containers
 
-pytestmark = pytest.mark.everyday
 KEY = "docs/key"
 STALE, REPLACED, DELETED = Omission
 PURGED = {"x-minio-internal-purgestatus": b"arn=PENDING;"}

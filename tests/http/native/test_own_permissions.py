@@ -10,7 +10,7 @@ from tests.support.contract.deployment import deploy
 from tests.support.contract.policies import document, statement
 from tests.support.s3.servers import TOKEN
 
-pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 KEEP = {"X-Dynafs-Keep-Operate": "true"}
 READING = document(statement("Allow", "s3:GetObject", "photos/*"))

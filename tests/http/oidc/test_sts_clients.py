@@ -22,7 +22,7 @@ from tests.support.contract.policies import document, statement
 from tests.support.oidc import RealProvider
 from tests.support.oidc.site import Site
 
-pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 DAY_S = 86_400
 
 

@@ -26,7 +26,6 @@ def _png(color: bytes, side: int = 8) -> bytes:
     return b"\x89PNG\r\n\x1a\n" + part(b"IHDR", header) + part(b"IDAT", zlib.compress(rows)) + part(b"IEND", b"")
 
 
-@pytest.mark.everyday
 async def test_new_bucket_takes_a_dropped_folder(open_page: OpenPage, expect: Any, tree: Path) -> None:
     """Folders that are dropped arrive with all that is in them."""
     from tests.support.browser import drop_files  # noqa: PLC0415

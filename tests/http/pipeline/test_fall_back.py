@@ -16,7 +16,6 @@ from tests.support.s3.both_paths import Node, request
 from tests.support.s3.raw_requests import head_of
 from tests.support.waiting import until
 
-pytestmark = pytest.mark.everyday
 BODY = b"x" * 100 * KIB
 BODY_WAIT = "dynafs.http.fast_path.request.BODY_WAIT_S"
 #: Says that 1 MiB of framing holds ten bytes.

@@ -20,7 +20,7 @@ from tests.support.s3.both_paths import _VARYING, BANNED, BODY, CLIENT, ETAG, FO
 from tests.support.s3.raw_requests import SIGNERS, head_of, signed
 from tests.support.s3.servers import DOMAIN
 
-pytestmark = [pytest.mark.everyday, pytest.mark.usefixtures("no_refusal_delay")]
+pytestmark = pytest.mark.usefixtures("no_refusal_delay")
 
 #: What is added to a request after it was signed.
 ON_THE_WAY = {

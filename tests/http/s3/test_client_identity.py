@@ -10,8 +10,6 @@ from tests.support.s3.both_paths import Node, request
 from tests.support.s3.servers import TOKEN
 from tests.support.waiting import until
 
-pytestmark = pytest.mark.everyday
-
 
 @pytest.fixture
 async def node(tmp_path):

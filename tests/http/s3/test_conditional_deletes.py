@@ -52,7 +52,6 @@ async def markers(s3, bucket):
 
 
 @pytest.mark.parametrize("is_fast", [True, False])
-@pytest.mark.everyday
 async def test_only_the_first_delete_succeeds(server, s3, bucket, is_fast):
     await s3.put_object(Bucket=bucket, Key="k", Body=BODY)
     before = metrics.REGISTRY.get_sample_value("dynafs_http_fast_path_requests_total")
@@ -78,7 +77,6 @@ async def test_retry_does_not_claim_the_delete_of_another_call(s3, retrying, buc
     assert await markers(s3, bucket) == before
 
 
-@pytest.mark.everyday
 async def test_repeated_entry_finds_the_object_missing(s3, bucket):
     await s3.put_object(Bucket=bucket, Key="k", Body=BODY)
     found = await s3.delete_objects(Bucket=bucket, Delete={"Objects": [{"Key": "k", "ETag": ETAG}] * 2})
@@ -96,7 +94,6 @@ async def test_retry_of_its_own_delete_succeeds(s3, retrying, bucket):
         assert (await s3.list_objects_v2(Bucket=bucket))["KeyCount"] == 0
 
 
-@pytest.mark.everyday
 async def test_missing_object_counts_as_deleted_without_an_etag(s3, bucket):
     await s3.delete_object(Bucket=bucket, Key="a")
     await s3.delete_object(Bucket=bucket, Key="b", IfMatchSize=1)

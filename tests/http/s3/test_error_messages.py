@@ -3,8 +3,6 @@
 import pytest
 from botocore.exceptions import ClientError
 
-pytestmark = pytest.mark.everyday
-
 
 @pytest.mark.parametrize(
     ("operation", "arguments", "message", "detail"),

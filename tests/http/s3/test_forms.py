@@ -17,8 +17,6 @@ from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.forms.policy import FormPolicy
 from tests.support.s3.forms import send
 
-pytestmark = pytest.mark.everyday
-
 NOW_S = 1_800_000_000
 #: Of the file that tests send.
 CRC32 = base64.b64encode(zlib.crc32(b"a picture").to_bytes(4, "big")).decode()

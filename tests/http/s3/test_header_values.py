@@ -12,7 +12,6 @@ from tests.support.s3.raw_requests import SIGNERS, Raw, signed
 from tests.support.s3.servers import shared_server
 
 pytestmark = [
-    pytest.mark.everyday,
     pytest.mark.asyncio(loop_scope="module"),
     pytest.mark.usefixtures("no_refusal_delay"),
 ]

@@ -89,7 +89,6 @@ async def stored_headers(s3, key):
     return {name: found[name.lower()] for name in STORED if name.lower() in found}
 
 
-@pytest.mark.everyday
 @pytest.mark.parametrize(("scheme", "spelled"), [("v4-query", str), ("v4-query", str.lower), ("v4", str)])
 async def test_content_headers_in_a_signed_query_are_stored(own, scheme, spelled) -> None:
     server, s3 = own
@@ -113,7 +112,6 @@ async def test_content_headers_in_a_signed_query_are_stored(own, scheme, spelled
     assert await stored_headers(s3, "copied") == {"Cache-Control": "private"}
 
 
-@pytest.mark.everyday
 async def test_link_stores_one_printable_value_whatever_its_holder_sends(own) -> None:
     server, s3 = own
     link = signed("v4-query", "PUT", "/own/k?Content-Disposition=attachment")
@@ -123,7 +121,6 @@ async def test_link_stores_one_printable_value_whatever_its_holder_sends(own) ->
         assert (await signed("v4-query", "PUT", f"/own/k?{query}").send(server.url)).status == 400
 
 
-@pytest.mark.everyday
 @pytest.mark.usefixtures("no_refusal_delay")
 async def test_query_adds_nothing_unsigned_and_replaces_no_signed_header(own) -> None:
     server, s3 = own

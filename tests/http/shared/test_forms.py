@@ -13,8 +13,6 @@ from dynafs.http.headers.disposition import boundary_of, filename_of
 from dynafs.http.shared.form import FIELDS_MAX, OUTSIDE_SIZE_BYTES_MAX, SLICE_SIZE_BYTES, Form
 from tests.support.local_cluster import shares_cluster
 
-pytestmark = pytest.mark.everyday
-
 HEADERS = {"Content-Type": "multipart/form-data; boundary=b"}
 
 

@@ -15,8 +15,6 @@ from dynafs.local.observe import metrics
 from dynafs.local.observe.supervision import RESTART_S_MAX, on_loop_failure, reporting, supervised
 from dynafs.sim.environment.loop import run_virtually
 
-pytestmark = pytest.mark.everyday
-
 
 def reports(events: list[dict]) -> list[tuple[str, str]]:
     return [(one["task"], one["error"]) for one in events if one["event"] == "task.failed"]

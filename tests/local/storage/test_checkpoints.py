@@ -15,8 +15,6 @@ from dynafs.local.storage.index.read_only_index import ReadOnlyIndex
 from dynafs.local.storage.index.rocks_index import RocksIndex
 from tests.support.storage.contents import write
 
-pytestmark = pytest.mark.everyday
-
 WEEK_MS = 7 * 86_400_000
 DISK_BYTES = 1 << 30
 #: Far more than a table of one small row.

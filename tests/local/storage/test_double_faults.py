@@ -90,7 +90,7 @@ class Client:
     [
         ("chunks", "sync index", True),
         ("chunks", "write index", False),
-        pytest.param("records", "sync index", True, marks=pytest.mark.everyday),
+        ("records", "sync index", True),
         ("records", "write index", False),
         ("records", "create segment", True),
         ("records", "write segment", True),
@@ -125,7 +125,6 @@ async def test_two_faults_lose_nothing_and_revive_nothing(posix_box, monkeypatch
     assert await client.store.tree_sums("chunks", [0], LEAF_COUNT) == sums
 
 
-@pytest.mark.everyday
 async def test_failed_copy_of_compaction_does_not_take_the_originals_with_it(posix_box, monkeypatch):
     client = Client(store := posix_box.open())
     index, segment = posix_box.rows.index, await client.leave_dead_space()

@@ -14,8 +14,6 @@ from tests.support.compression import text
 from tests.support.storage.failing_disks import failing
 from tests.support.waiting import WAIT_S_MAX
 
-pytestmark = pytest.mark.everyday
-
 BODY = text(50_000)
 CHUNK_ID, KEY = chunk_id_of(BODY), b"b\0monday"
 FIRST, SECOND = b"1" * 16, b"2" * 16

@@ -16,8 +16,6 @@ from dynafs.local.storage.remains import Remains
 from tests.support.storage.failing_disks import failing
 from tests.support.storage.killed_node import LAST_KEY, copy_index, copy_killed, settings_of, started
 
-pytestmark = pytest.mark.everyday
-
 
 @pytest.fixture
 def data(tmp_path):

@@ -9,8 +9,6 @@ import pytest
 from dynafs.local.storage.directory import DataDirectory
 from dynafs.local.storage.nesting import why_not_erasable
 
-pytestmark = pytest.mark.everyday
-
 SEARCH = """
 import pathlib, sys
 from dynafs.local.storage.nesting import why_not_erasable

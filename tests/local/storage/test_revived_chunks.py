@@ -15,7 +15,7 @@ from tests.support.disks import SimBox
 from tests.support.storage.machine import replace_segment
 
 #: The cases with many restarts run every day only where those are cheap.
-each_disk = pytest.mark.parametrize("box", ["posix", pytest.param("sim", marks=pytest.mark.everyday)], indirect=True)
+each_disk = pytest.mark.parametrize("box", ["posix", "sim"], indirect=True)
 
 UPLOAD = b"u" * 16
 KEY = b"b\0k"
@@ -70,7 +70,6 @@ async def replace_file(box, contents, *, is_running):
     await (box.store or box.open()).check_files()
 
 
-@pytest.mark.everyday
 @pytest.mark.parametrize("seed", range(3))
 def test_power_cut_at_every_step_of_compaction_revives_nothing(seed, events):
     async def main(operation):
@@ -94,7 +93,6 @@ def test_power_cut_at_every_step_of_compaction_revives_nothing(seed, events):
     assert "store.segments_lost" not in {event["event"] for event in events}
 
 
-@pytest.mark.everyday
 def test_truncation_is_synced(tmp_path, monkeypatch):
     (tmp_path / "00000001.segment").write_bytes(bytes(100))
     synced_sizes = []
@@ -120,7 +118,6 @@ async def test_returning_file_has_no_orphans_but_its_unknown_chunks(box, sizes, 
     assert store.reference(chunk_id_of(b"unknown"), UPLOAD).since_ms == GUESSED_MS
 
 
-@pytest.mark.everyday
 async def test_file_that_was_copied_during_an_append_can_be_completed(posix_box):
     await age(posix_box.open())
     contents = b"".join(map(entry, [*BODIES, b"unknown"]))
@@ -151,7 +148,6 @@ def forget_first_entry(box):
     box.rows.index.apply(batch)
 
 
-@pytest.mark.everyday
 async def test_returning_file_of_an_earlier_release_is_known_by_its_uploads(posix_box):
     await age(posix_box.open())
     forget_first_entry(posix_box)
@@ -160,7 +156,6 @@ async def test_returning_file_of_an_earlier_release_is_known_by_its_uploads(posi
     await assert_only_live_chunks_are_kept(posix_box.store)
 
 
-@pytest.mark.everyday
 @pytest.mark.parametrize("is_damaged", [False, True])
 async def test_unindexed_copy_replaces_only_a_damaged_original(posix_box, is_damaged):
     await posix_box.open().put_chunk(IDS[0], UPLOAD, KEY, BODIES[0])

@@ -33,8 +33,6 @@ from tests.support.storage.contents import put
 from tests.support.synced_files import SyncedFiles
 from tests.support.waiting import until
 
-pytestmark = pytest.mark.everyday
-
 POSITION = Position("ab" * 8, 7)
 TOKEN = "a-token-that-only-tests-use"
 

@@ -13,7 +13,6 @@ from tests.support.xl_volumes import (
 )
 
 __all__ = ["store"]
-pytestmark = pytest.mark.everyday
 
 
 @pytest.fixture

@@ -14,7 +14,6 @@ from tests.support.policy_documents import document, statement
 from tests.support.team_nodes import NO_READS, READS, SECRET, STAFF, in_office, reads
 from tests.support.versioned_world import BUCKET, name_of
 
-pytestmark = pytest.mark.everyday
 WAYS = {
     "grant": lambda node: node.access_keys.update("cat", lambda key: key.with_grant(BUCKET, ("read",))),
     "own policy": lambda node: node.access_keys.update("cat", lambda key: key.with_policy(READS)),

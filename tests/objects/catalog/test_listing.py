@@ -45,7 +45,6 @@ async def list_all(
     raise AssertionError("the listing does not end")
 
 
-@pytest.mark.everyday
 async def test_listing_equals_the_model(cluster, session: ClientSession, rng: random.Random) -> None:
     """Every node lists each acknowledged file once and in order, and no deleted one, whatever the page size."""
     alive: dict[str, None] = {}

@@ -25,7 +25,6 @@ def login(key_id):
     return {"Authorization": f"Bearer {key_id}.{SECRET}"}
 
 
-@pytest.mark.everyday
 async def test_node_that_starts_first_after_a_power_cut_follows_what_it_has_missed(cluster):
     app = AccessKey(id="app")
     n1 = cluster.nodes["n1"].services
@@ -67,7 +66,6 @@ CHANGES = (
 )
 
 
-@pytest.mark.everyday
 async def test_former_operator_changes_no_key_through_a_node_that_has_cached_it(cluster, monkeypatch):
     monkeypatch.setattr("dynafs.http.access.audit.WRONG_KEY_DELAY_S", 0)
     keys = cluster.nodes["n1"].services.access_keys

@@ -15,8 +15,6 @@ from dynafs.objects.gateway import BodyInfo, Write
 from tests.support.versioned_world import name_of, run_with_bucket
 from tests.support.world_steps import block
 
-pytestmark = pytest.mark.everyday
-
 
 async def pieces(*parts):
     for part in parts:

@@ -21,8 +21,6 @@ from tests.support.team_nodes import SECRET, in_office, reads
 from tools.bench import growth
 from tools.bench.counted_cluster import with_cluster
 
-pytestmark = pytest.mark.everyday
-
 
 @contextmanager
 def counted_calls():

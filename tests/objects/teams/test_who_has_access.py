@@ -190,7 +190,7 @@ async def who(services, path):
     return await WhoRoutes(services).survey._replace(needs_key=True).who(BUCKET, path, NO_USES)
 
 
-@pytest.mark.parametrize("seed", [pytest.param(one, marks=[pytest.mark.everyday] * (one < 3)) for one in range(12)])
+@pytest.mark.parametrize("seed", range(12))
 def test_who_lists_what_the_check_allows_and_promises_no_more(seed):
     async def main(bucket):
         services = bucket.services

@@ -407,7 +407,6 @@ async def test_sixteen_writers_of_one_object_are_all_served(nodes):
     await asyncio.gather(*map(write, range(16)))
 
 
-@pytest.mark.everyday
 async def test_healthy_node_tells_a_delayed_request_from_a_client_that_only_leaves(nodes):
     for target in ("/demo/s3", "/v1/files/demo/native"):
         reader, writer = await nodes.connect(target)

@@ -72,7 +72,6 @@ async def send(method: str, url: str, **arguments) -> tuple[int, bytes]:
         return response.status, await response.read()
 
 
-@pytest.mark.everyday
 async def test_no_write_is_acknowledged_before_its_syncs(tmp_path: Path, library: Path, clusters: list) -> None:
     """The simulator replaces the classes that make these calls, and a killed process loses no cached page."""
     cluster = PatientCluster(tmp_path, 1)

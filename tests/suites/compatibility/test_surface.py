@@ -12,8 +12,6 @@ from tests.support.releases import RELEASES, release
 from tools.reference import surface as script
 from tools.reference.surface import lost, surface
 
-pytestmark = pytest.mark.everyday
-
 #: Patterns of what was removed on purpose since the last release. Each needs its upgrade step in the changelog.
 REMOVED = (
     r"^setting peers\.allow_wire_version_3$",

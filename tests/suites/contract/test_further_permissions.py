@@ -19,7 +19,7 @@ from tests.support.contract.policies import bucket_policy, document, refused, st
 from tests.support.contract.write_requests import native, s3
 from tests.support.overtaking import precede
 
-pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 BUCKET = "locked"
 FILE = {"Bucket": BUCKET, "Key": "dir/file"}

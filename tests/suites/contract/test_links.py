@@ -64,7 +64,6 @@ def client_with(deployment, token):
     return DynafsClient(deployment.url, token, is_ring_aware=False)
 
 
-@pytest.mark.everyday
 async def test_a_visitor_reads_the_folder_and_nothing_else(deployment):
     bucket = await filled(deployment)
     visitor = await visit(deployment, deployment.admin.client, bucket, "top/out")
@@ -192,7 +191,6 @@ async def test_an_upload_adds_a_file_and_tells_nothing_of_the_others(deployment,
     assert found == FILES | {"top/out/a-*.txt": b"mine", plain: LARGE}
 
 
-@pytest.mark.everyday
 async def test_a_crowd_on_all_nodes_stays_within_the_total_and_replaces_nothing(deployment):
     bucket = await deployment.bucket()
     link = await deployment.admin.client.create_link(bucket, "in/", upload_bytes=1050)

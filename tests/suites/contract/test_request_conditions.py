@@ -18,7 +18,7 @@ from tests.support.contract.policies import bucket_policy, document, refused, st
 from tests.support.contract.write_requests import WITH_CONTENTS, Attempt, native, s3, s3_post
 from tests.support.s3.servers import S3Client
 
-pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 CREATES = "s3:ObjectCreationOperation"
 

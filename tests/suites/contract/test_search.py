@@ -14,7 +14,7 @@ from tests.support.cli.in_process import dynafs
 from tests.support.contract.policies import bucket_policy, document, on_path, statement
 from tests.support.history import moment
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.everyday]
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 SIZES = {"a/1.pdf": 10, "a/b/2.PDF": 2000, "a/b/3 \n.txt": 30, "c/4.pdf": 400, "top.pdf": 5}
 
 

@@ -20,7 +20,7 @@ from tests.support.contract.policies import bucket_policy, document, refused, st
 from tests.support.contract.write_requests import native, s3
 from tests.support.s3.servers import TOKEN
 
-pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 VOID = [
     statement("Deny", "s3:GetObject", "photos"),

@@ -16,12 +16,6 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 KEEP_BOTH = pytest.mark.parametrize("kind", ["keep-both"])
 
 
-def everyday_in(*kinds):
-    """Run a test in each kind of bucket, and every day in the kinds for which its rule differs."""
-    cases = [pytest.param(kind, marks=[pytest.mark.everyday] if kind in kinds else []) for kind in KINDS]
-    return pytest.mark.parametrize("kind", cases)
-
-
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def sources(deployment):
     return await deployment.bucket()
@@ -71,7 +65,6 @@ async def refusal(writing) -> tuple[int, str]:
     return caught.value.args
 
 
-@pytest.mark.everyday
 @pytest.mark.parametrize("write", ALL)
 async def test_overwrite_leaves_one_version(write, attempt) -> None:
     for data in (b"second", b"third"):
@@ -80,7 +73,6 @@ async def test_overwrite_leaves_one_version(write, attempt) -> None:
     assert (await versions(attempt), await tags(attempt)) == expected
 
 
-@pytest.mark.everyday
 @KEEP_BOTH
 @pytest.mark.parametrize("write", WITH_CONTENTS)
 async def test_without_a_context_native_adds_a_sibling_and_s3_replaces_all(write, attempt) -> None:
@@ -89,7 +81,6 @@ async def test_without_a_context_native_adds_a_sibling_and_s3_replaces_all(write
     assert await versions(attempt) == ([b"new", b"old", b"other"] if write in NATIVE else [b"new"])
 
 
-@pytest.mark.everyday
 @KEEP_BOTH
 async def test_tagging_drops_no_sibling(attempt) -> None:
     await attempt.user.client.put(attempt.bucket, attempt.path, b"other")
@@ -97,7 +88,6 @@ async def test_tagging_drops_no_sibling(attempt) -> None:
     assert await versions(attempt) == [b"old", b"other"]
 
 
-@pytest.mark.everyday
 async def test_native_copy_onto_itself_leaves_one_version(attempt, deployment, bucket) -> None:
     names = {"from_bucket": bucket, "from_path": attempt.path, "to_bucket": bucket, "to_path": attempt.path}
     await native(deployment.admin.http.post("/v1/copies", json={**names, "metadata": {"year": "1843"}}))
@@ -106,7 +96,7 @@ async def test_native_copy_onto_itself_leaves_one_version(attempt, deployment, b
 
 
 @pytest.mark.parametrize("write", WITH_CONTENTS)  # S3 defines no conditions for tagging
-@everyday_in("strong", "available")
+@pytest.mark.parametrize("kind", KINDS)
 async def test_condition_is_honoured_or_refused(write, attempt, kind) -> None:
     for unmet in ({"If-None-Match": "*"}, {"If-Match": '"another"'}):
         status, _ = await refusal(write(attempt._replace(headers=unmet)))
@@ -121,7 +111,7 @@ async def test_condition_is_honoured_or_refused(write, attempt, kind) -> None:
 
 
 @pytest.mark.parametrize("write", ALL)
-@everyday_in("strong", "keep-both")
+@pytest.mark.parametrize("kind", KINDS)
 async def test_full_bucket_takes_overwrites_but_does_not_grow(write, attempt, deployment, bucket) -> None:
     limit = deployment.admin.http.put(f"/v1/buckets/{bucket}/quota", json={"size_bytes_max": 3})
     assert json.loads(await native(limit))["size_bytes"] == 3
@@ -135,7 +125,7 @@ async def test_full_bucket_takes_overwrites_but_does_not_grow(write, attempt, de
 
 
 @pytest.mark.parametrize("write", ALL)
-@everyday_in("strong")
+@pytest.mark.parametrize("kind", KINDS)
 async def test_write_takes_the_right_and_is_audited(write, attempt, deployment, reader, writer) -> None:
     refused = await refusal(write(attempt._replace(user=reader)))
     assert refused == (403, "forbidden" if write in NATIVE else "AccessDenied")
@@ -153,7 +143,6 @@ async def test_write_takes_the_right_and_is_audited(write, attempt, deployment, 
     assert done["path"] == attempt.url or done["file"] == attempt.path
 
 
-@pytest.mark.everyday
 async def test_too_large_a_file_is_refused_before_its_body(attempt, writer) -> None:
     limit = FILE_CHUNKS_MAX * CHUNK_SIZE_BYTES
     huge = {"data": b"x", "headers": {"Content-Length": str(limit + 1)}, "expect100": True}

@@ -9,8 +9,6 @@ from dynafs.local.storage.index_home import open_directory
 from tests.support.cli.in_process import dynafs
 from tests.support.stored_files import read_back, store
 
-pytestmark = pytest.mark.everyday
-
 ALONE = {"count": 1, "n": 1, "r": 1, "w": 1}
 FILES = {"small": b"only in the index"}
 

@@ -74,7 +74,6 @@ async def test_one_missing_object_raises_the_alarm(tmp_path, count, restore):
         await read_back(cluster, EARLY)
 
 
-@pytest.mark.everyday
 async def test_alarm_outlasts_a_crash_and_ends_when_the_latest_index_is_back(tmp_path):
     async with running(tmp_path) as cluster:
         old = await images_before_a_write(cluster)

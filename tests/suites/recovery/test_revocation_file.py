@@ -44,7 +44,6 @@ async def test_start_forgets_the_probes_of_earlier_days(cluster, monkeypatch):
     assert line_count(cluster) == 0
 
 
-@pytest.mark.everyday
 async def test_running_node_forgets_only_probes_that_have_expired(cluster, monkeypatch):
     ordinary = ["backup-key", "dynafs-probe-of-ours"]
     recent = probe_id(0)

@@ -207,7 +207,6 @@ async def test_index_on_another_file_system_does_not_start_without_its_logs(make
         await cluster.stop()
 
 
-@pytest.mark.everyday
 @pytest.mark.parametrize("is_upgraded", [False, True])
 async def test_old_index_revives_no_revoked_key(make_cluster, is_upgraded):
     cluster = make_cluster(count=1, n=1, r=1, w=1, storage={"checkpoint_interval_s": 0})
@@ -240,7 +239,6 @@ async def test_displaced_index_without_missing_objects_raises_no_alarm(make_clus
     assert (await dynafs("status", url=cluster.url()))[0] == 0
 
 
-@pytest.mark.everyday
 @pytest.mark.parametrize(("part", "cause"), [("index", "belongs to node n2"), ("segments", "another data directory")])
 async def test_folder_of_another_node_is_refused(make_cluster, part, cause):
     cluster = make_cluster(count=2, n=1, r=1, w=1)
@@ -256,7 +254,6 @@ async def test_folder_of_another_node_is_refused(make_cluster, part, cause):
     assert (await dynafs("status", url=cluster.url()))[0] == 0
 
 
-@pytest.mark.everyday
 @pytest.mark.parametrize("file", ["n1/dynafs.json", "ssd-n1/owner.json"])
 async def test_error_for_an_empty_state_file_leads_back(make_cluster, file):
     cluster = make_cluster(count=1, n=1, r=1, w=1)

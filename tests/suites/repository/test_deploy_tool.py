@@ -10,8 +10,6 @@ from tools.checkout import ROOT
 from tools.stress.deploy import deploy
 from tools.stress.deploy.guide import Guide
 
-pytestmark = pytest.mark.everyday
-
 TOOL = ROOT / "tools/stress/deploy"
 
 

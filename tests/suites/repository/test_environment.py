@@ -4,8 +4,6 @@ import pytest
 
 from tools import environment
 
-pytestmark = pytest.mark.everyday
-
 
 @pytest.mark.parametrize("is_environment", [False, True])
 def test_only_an_earlier_environment_is_cleared(tmp_path, monkeypatch, is_environment):

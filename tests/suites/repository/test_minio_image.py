@@ -14,8 +14,6 @@ from dynafs.local.storage.directory import LOCK_FILE
 from tests.support.minio_image import Image
 from tests.support.ports import free_port
 
-pytestmark = pytest.mark.everyday
-
 needs_curl = pytest.mark.skipif(not shutil.which("curl"), reason="needs curl")
 
 

@@ -62,7 +62,6 @@ def lose_write(disk, file, contents=CONTENTS):
 
 @pytest.mark.parametrize("is_new", [True, False])
 @pytest.mark.parametrize("way", WAYS)
-@pytest.mark.everyday
 async def test_a_download_survives_a_power_cut(ways, own_bucket, disk, file, way, is_new):
     if not is_new:
         file.write_bytes(b"old")
@@ -73,7 +72,6 @@ async def test_a_download_survives_a_power_cut(ways, own_bucket, disk, file, way
 
 
 @pytest.mark.parametrize("way", WAYS)
-@pytest.mark.everyday
 async def test_a_failing_disk_fails_the_download_and_a_second_one_succeeds(ways, own_bucket, disk, file, way):
     """There are enough files for `syncfs`, which reports the first run's error once more."""
     for number in range(10):

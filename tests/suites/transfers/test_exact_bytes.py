@@ -147,14 +147,7 @@ async def upload_problem(ways, tmp_path, way, kind, moment, fault, change):
     return judge(await ways.direct.get(*name.split("/", 1)), states, failure, must_succeed)
 
 
-@pytest.mark.parametrize(
-    ("way", "kind"),
-    [
-        pytest.param(way, kind, marks=[pytest.mark.everyday] if way == "client_upload" else [])
-        for way, (kinds, _) in UPLOADS.items()
-        for kind in kinds
-    ],
-)
+@pytest.mark.parametrize(("way", "kind"), [(way, kind) for way, (kinds, _) in UPLOADS.items() for kind in kinds])
 async def test_uploads(ways, tmp_path, way, kind):
     can_change = kind in ("small", "large") and way not in ("fsspec_pipe", "fsspec_write")
     problems = []

@@ -15,7 +15,7 @@ from dynafs.client.durability import sync_file_system
 from tests.support.cli.folders import files_in, make_folder
 from tests.support.local_cluster import shares_cluster
 
-pytestmark = [shares_cluster, pytest.mark.everyday]
+pytestmark = shares_cluster
 
 
 def swap(one, other):

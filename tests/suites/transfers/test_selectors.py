@@ -12,7 +12,7 @@ from dynafs.filesystem import DynafsFileSystem
 from tests.support.fsspec_coroutines import sign
 from tests.support.local_cluster import LocalCluster, shares_cluster
 
-pytestmark = [shares_cluster, pytest.mark.everyday]
+pytestmark = shares_cluster
 
 OLD, NEW = b"old contents", b"new"
 HARMLESS = {"version_id": None, "versions": False, "start": 0, "refresh": True, "ContentType": "a/b"}

@@ -22,7 +22,6 @@ from tests.support.s3.servers import refusal
 from tests.support.waiting import until_equal
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
-everyday = pytest.mark.everyday
 FILES = {"docs/empty": b"", "docs/it's ü": b"small", "logs/1": b"log", "photos/large": bytes(range(251)) * 1500}
 
 
@@ -126,7 +125,7 @@ async def overwrite_while_suspended(deployment, bucket, _, run):
         aws_rm,
         rclone_sync_from_nothing,
         lifecycle_rule_without_its_prefix,
-        pytest.param(move_over_a_folder, marks=everyday),
+        move_over_a_folder,
         copy_onto_itself,
         removed_tags,
         multipart_overwrite,
@@ -161,7 +160,6 @@ async def test_a_restore_names_the_rule_that_would_delete_again(deployment, buck
     assert "the lifecycle rule 'tidy' is on" in await run(f"restore {bucket} --deleted-only")
 
 
-@everyday
 async def test_a_restore_to_the_wrong_time_loses_nothing(deployment, run):
     client, bucket = deployment.admin.client, await deployment.bucket()
     too_early = await moment()
@@ -174,7 +172,6 @@ async def test_a_restore_to_the_wrong_time_loses_nothing(deployment, run):
     assert await current(client, bucket) == {"a": b"good"}
 
 
-@everyday
 @pytest.mark.parametrize("is_versioned", [False, True])
 async def test_a_key_that_overwrites_everything_is_undone_while_another_goes_on(deployment, bucket, run, is_versioned):
     admin = deployment.admin.client
@@ -203,7 +200,6 @@ async def test_a_key_that_overwrites_everything_is_undone_while_another_goes_on(
     assert await current(admin, bucket) == damaged | {"logs/3": b"still more"}
 
 
-@everyday
 async def test_rm_and_sync_print_commands_that_undo_them(deployment, bucket, run, tmp_path):
     client = deployment.admin.client
     await client.delete(bucket, "docs/empty")
@@ -229,7 +225,6 @@ async def test_rm_and_sync_print_commands_that_undo_them(deployment, bucket, run
     assert "its trash is off" in await run(f"restore {bucket} --deleted-only", 1)
 
 
-@everyday
 async def test_one_version_in_the_trash_is_listed_read_and_restored(deployment, bucket, run, tmp_path):
     for data in b"second", b"third":
         await deployment.admin.client.put(bucket, "logs/1", data)
@@ -249,7 +244,6 @@ async def test_one_version_in_the_trash_is_listed_read_and_restored(deployment, 
     }
 
 
-@everyday
 async def test_what_the_trash_lacks_is_named_and_left_alone(deployment, bucket, run):
     client, then = deployment.admin.client, await moment()
     for path in FILES:
@@ -273,7 +267,6 @@ async def test_objects_with_siblings_are_named_and_left_alone(deployment, run):
     assert "both: its version of that time is not kept, or cannot be" in await run(f"ls --deleted {bucket}", 1)
 
 
-@everyday
 async def test_s3_shows_nothing_of_the_trash(deployment, bucket, run):
     admin, s3, then = deployment.admin.client, deployment.admin.s3, await moment()
     large = {"Bucket": bucket, "Key": "photos/large"}

@@ -21,7 +21,6 @@ from tests.support.policy_documents import ARN, document, key_document, statemen
 from tests.support.trash_world import with_trash
 from tests.support.versioned_world import BUCKET
 
-pytestmark = pytest.mark.everyday
 READS, HIDES = statement(resource="*"), statement("Deny", resource="demo/secret/*")
 READER = AccessKey(id="reader", grants={"*": ("read",)})
 

@@ -114,7 +114,6 @@ async def assert_undone(bucket, at_ms, good):
 
 
 @pytest.mark.parametrize(("nodes", "count", "size_bytes"), [(3, 40, 2 * KIB), (3, 60, 1), (6, 3, 30 * KIB)])
-@pytest.mark.everyday
 def test_deleting_all_of_a_bucket_that_was_just_filled_can_be_undone(nodes, count, size_bytes):
     async def test(bucket):
         await bucket.fill(count, size_bytes)

@@ -19,8 +19,6 @@ from dynafs.errors import BucketNotEmpty, BucketStateInvalid, VersionLocked
 from dynafs.objects.gateway import Attributes, BodyInfo, CopySource, Write
 from tests.support.versioned_world import BUCKET, name_of, run_with_bucket, with_bucket
 
-pytestmark = pytest.mark.everyday
-
 F = name_of("f")
 
 

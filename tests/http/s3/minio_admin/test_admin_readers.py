@@ -6,7 +6,7 @@ from tests.support.native.access import bearer
 from tests.support.s3.minio_admin import Admin, policy, refused
 from tests.support.s3.servers import SECRET
 
-pytestmark = [pytest.mark.everyday, pytest.mark.usefixtures("no_refusal_delay")]
+pytestmark = pytest.mark.usefixtures("no_refusal_delay")
 CLUSTER = ["v1/status"]
 BUCKETS = [*CLUSTER, "metrics", "v1/space"]
 OBJECTS = [*BUCKETS, "v1/explain/own/k"]

@@ -21,7 +21,6 @@ WRITE = {"Statement": {"Resource": "arn:aws:s3:::own/*", "Action": "s3:PutObject
 WRITE["Version"] = "2012-10-17"
 
 
-@pytest.mark.everyday
 async def test_a_user_gets_and_loses_permissions(root, can):
     await root.policy_add("write", policy=WRITE)
     assert json.dumps(await root.policy_info("write")) == json.dumps(WRITE)
