@@ -94,6 +94,7 @@ class Timeline:
         is_available: whether every write counts that any replica has stored, as in an eventually consistent bucket.
         """
         self._is_available = is_available
+        self._cut_ms = cuts.complete_since_ms(path)
         self._known: dict[Stamp, _Write] = {}
         #: the removed versions and delete markers of a versioned file
         self.removed: list[Kept] = []
@@ -147,7 +148,7 @@ class Timeline:
             return None
         index = max((index for index, write in enumerate(self._writes) if write.time <= time), default=-1)
         later = self._writes[index + 1 :]
-        if later and (later[0].time > now or _hides_writes(later)):
+        if later and (later[0].time > now or _hides_writes(later, self._cut_ms)):
             return NoVersion.GAP
         return self._after(index, time)
 
@@ -248,13 +249,15 @@ def _is_unbroken(write: _Write, following: _Write, time: int) -> bool:
     return following.follows == write.stamp.time or (write.is_confirmed and not following.is_decided)
 
 
-def _hides_writes(writes: Sequence[_Write]) -> bool:
-    """Return whether missing writes may have an earlier date than the first of these, although they came after it.
+def _hides_writes(writes: Sequence[_Write], cut_ms: int) -> bool:
+    """Return whether a cut may have dropped writes that came after the first of these, but have an earlier date.
 
     A later write with an earlier date shows that a fast clock has dated the first one.
     """
     return any(
-        following.time < writes[0].time and following.follows > write.stamp.time
+        following.time < writes[0].time
+        and following.time >> COUNTER_BITS <= cut_ms
+        and following.follows > write.stamp.time
         for write, following in pairwise(writes)
     )
 

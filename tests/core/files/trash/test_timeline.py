@@ -103,14 +103,15 @@ def test_a_write_from_a_wrong_clock_was_made_at_an_unknown_time():
 
 
 @pytest.mark.parametrize(
-    ("fast_ms", "kept", "expected"),
+    ("fast_ms", "kept", "cuts", "expected"),
     [
-        (900, [0, 1, 2], [100, 901, 902]),
-        (900, [0], [GAP, GAP, 902]),
-        (150, [0], [100, GAP, 902]),
+        (900, [0, 1, 2], NO_CUTS, [100, 901, 902]),
+        (900, [0, 1, 2], Cuts(expired_ms=300), [GAP, GAP, 902]),
+        (900, [0], Cuts(expired_ms=299), [100, 100, 902]),  # no cut explains why a write is missing
+        (150, [0], Cuts(ranks={63: 300}), [100, GAP, 902]),
     ],
 )
-def test_a_fast_clock_does_not_stretch_a_version_over_missing_writes(fast_ms, kept, expected):
+def test_a_fast_clock_does_not_stretch_a_version_over_expired_writes(fast_ms, kept, cuts, expected):
     """The entry that the fast clock has ended expires last, after those of the later writes."""
     chain = (
         put(100),
@@ -119,7 +120,7 @@ def test_a_fast_clock_does_not_stretch_a_version_over_missing_writes(fast_ms, ke
         put(902, provenance=by(follows=901, dated_ms=300)),
     )
     rows = [row(*pair) for pair in pairwise(chain)]
-    assert states(timeline(chain[-1], *(rows[one] for one in kept)), 120, 250, 350) == expected
+    assert states(timeline(chain[-1], *(rows[one] for one in kept), cuts=cuts), 120, 250, 350) == expected
 
 
 def test_a_write_that_only_a_context_shows_ends_the_one_before():
