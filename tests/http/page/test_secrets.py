@@ -68,7 +68,8 @@ async def test_only_done_takes_a_secret_off_the_screen(open_page, expect, opener
 
 
 async def test_a_replaced_secret_is_shown_although_the_reply_is_lost(open_page, expect):
-    page = await open_page("/healthz", expected=LOST)
+    # A page refreshes itself after a lost reply, which may fall between the end of one session and the next login.
+    page = await open_page("/healthz", expected=(*LOST, "status of 401"))
     made = await api(page, "POST", "keys", {"id": "unlucky", "self_service": True})
     await intercept(page, "**/secret", lose_reply)
     await page.goto("/ui/credentials?key=unlucky")
