@@ -5,15 +5,15 @@ from collections import defaultdict
 
 from tests.support.durations import SHARED, recorded
 
-#: Seconds of one core, for the whole of each tier. CI has 32 minutes on two cores, less 90 s to install and to lint.
-#: A first everyday run has 4 minutes, of which the installation, mypy and the collection of tests take two.
-EVERYDAY_BUDGET_S, ALL_BUDGET_S = 200.0, 3660.0
+#: Seconds of one core, for the whole of each tier. On two cores, the everyday run has 3 minutes and CI has 45, less
+#: what it takes to install, to check types and to collect the tests.
+EVERYDAY_BUDGET_S, CI_BUDGET_S = 240.0, 4700.0
 #: Of each property.
 EXAMPLES, EVERYDAY_EXAMPLES = 100, 25
-#: What a test without a record counts as.
-UNRECORDED_S = 2.0
-#: --skip-long leaves out the tests that are recorded with this much, about 650 with nearly half of all time.
-LONG_S = 3.0
+#: What a test without a record counts as. It is below LONG_S, so that new tests always run.
+UNRECORDED_S = 1.0
+#: --skip-long leaves out the tests that are recorded with this much, a tenth of them with most of the time.
+LONG_S = 1.5
 #: It keeps those of compatibility with earlier releases, and of losses in crashes, accidents and imports.
 NEVER_LONG = (
     "tests/suites/upgrade/",
@@ -55,7 +55,7 @@ def exceeded_budgets(everyday_keys):
     measure the machine that took them."""
     totals = (
         ("the everyday tests", total_s(everyday_keys), EVERYDAY_BUDGET_S),
-        ("all tests", total_s(recorded_keys()), ALL_BUDGET_S),
+        ("the tests of --skip-long", total_s([key for key in recorded_keys() if not is_long(key)]), CI_BUDGET_S),
     )
     return [
         f"{name} are recorded with {cost_s:.0f} s, above their budget of {budget_s:.0f} s: make tests cheaper"

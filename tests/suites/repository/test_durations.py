@@ -12,7 +12,7 @@ from tests.support.durations import updated_s
 
 def test_exceeded_budget_is_reported(monkeypatch):
     monkeypatch.setattr(tiers, "EVERYDAY_BUDGET_S", 1)
-    monkeypatch.setattr(tiers, "ALL_BUDGET_S", 1e9)
+    monkeypatch.setattr(tiers, "CI_BUDGET_S", 1e9)
     (line,) = tiers.exceeded_budgets(tiers.recorded_keys())
     assert line.startswith("the everyday tests are recorded with")
 
