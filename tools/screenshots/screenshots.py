@@ -19,7 +19,8 @@ from typing import Any
 import aiohttp
 from playwright.async_api import Browser, Page, expect
 
-from tests.support.browser import find_chromium, log_in, open_chromium
+from tests.support.browser import ORDERLY_REQUESTS, find_chromium, log_in, open_chromium
+from tests.support.console import loaded
 from tests.support.processes import QUICK_HEALING
 from tools.screenshots import sample
 from tools.stress.growth import GrowingCluster
@@ -81,14 +82,16 @@ class Studio:
         context = await self.browser.new_context(
             base_url=self.cluster.url("n1"), viewport=size, color_scheme=scheme, device_scale_factor=scale
         )
+        await context.add_init_script(ORDERLY_REQUESTS)
         await log_in(context, TOKEN)
         page = await context.new_page()
         await page.goto(f"/ui/{view}")
-        await page.wait_for_load_state("networkidle")
+        await loaded(page)  # the network is never idle, since a folder watches for changes
         return page
 
     async def shoot(self, page: Page, name: str) -> None:
         """Write a picture of the page as WebP, and close the page."""
+        await page.evaluate("Promise.allSettled([...document.images].map((image) => image.decode()))")
         session = await page.context.new_cdp_session(page)
         scale = await page.evaluate("devicePixelRatio")
         clip = {"x": 0, "y": 0, **page.viewport_size, "scale": scale}
