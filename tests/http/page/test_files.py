@@ -204,6 +204,14 @@ async def test_buckets_show_what_they_hold_and_may_hold(open_page: OpenPage, exp
     await expect(link.locator(".tag")).to_have_text("Public: everyone can read")
 
 
+async def test_actions_of_a_folder_fit_on_a_phone(open_page: OpenPage, expect: Any, store: Store) -> None:
+    page = await open_page("/", viewport={"width": 360, "height": 640})
+    await store(page, "narrow/a.txt", "a")
+    await page.goto("/ui/files/narrow/")
+    for role, name in (("button", "Access"), ("button", "Share"), ("link", "Bucket settings")):
+        await expect(page.get_by_role(role, name=name)).to_be_in_viewport(ratio=1)
+
+
 async def test_files_can_be_deleted_on_a_phone(open_page: OpenPage, expect: Any, store: Store) -> None:
     """Where the panel of a file covers the list, too."""
     page = await open_page("/", viewport={"width": 360, "height": 640})
