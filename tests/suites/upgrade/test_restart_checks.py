@@ -1,7 +1,9 @@
 """The checks before a rolling restart, and from which releases it rolls, on real processes."""
 
 import asyncio
+import compileall
 import os
+import re
 import socket
 from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
@@ -37,7 +39,8 @@ async def nodes(tmp_path: Path) -> AsyncIterator[PatientCluster]:
 
 
 def install(nodes: PatientCluster, name: str, source: Path) -> Path:
-    """Point a node's installation at a checkout."""
+    """Point a node's installation at a checkout. Compile it as pip does, or that would use up the time of a check."""
+    compileall.compile_dir(source / "dynafs", quiet=2, rx=re.compile("/dynafs/sim/"))
     link = nodes.path / f"{name}-installed"
     link.unlink(missing_ok=True)
     link.symlink_to(source)
