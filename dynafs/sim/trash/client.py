@@ -257,7 +257,7 @@ class TrashClient:
         # A fast clock may have dated the bucket after its first writes.
         may_be_absent = (may_be_reaped and file.has_purges) or at_ms < self.model.made_ms
         if value != NAMED and not (value == ABSENT and may_be_absent):
-            possible = file.current(self._since(called_s, at_ms))
+            possible = [*file.current(self._since(called_s, at_ms)), *file.outlasting(at_ms)]
             self._compare("trash-past", path, value, possible, f"the date {at_ms % 10**7}")
             self._check_not_emptied(path, value, called_s, possible)
 

@@ -147,6 +147,18 @@ class FileModel:
             lambda one: self.precedes(one, change), lambda one: one is not change and not self.precedes(change, one)
         )
 
+    def outlasting(self, at_ms: float) -> Iterator[Change]:
+        """Yield the writes whose own dates include a date, although a later write has an earlier one.
+
+        A fast clock has dated their end. The past is only as exact as the clocks, since a reader gets only the entries
+        around its date, and the others may be gone. If dates rise with the order of writes, there are none.
+        """
+        adds = [one for one in self.changes if one.kind == "add"]
+        earlier = [one for one in adds if one.is_certain and one.latest_ms <= at_ms]
+        for end in adds:
+            if end.latest_ms > at_ms and any(self.precedes(end, one) for one in earlier):
+                yield from (one for one in self.current(self.before(end)) if one.earliest_ms <= at_ms)
+
     def undone(self, is_selected: Callable[[Change], bool], since_ms: float, now: Instant) -> Iterator[Change]:
         """Yield the writes to which an object may return if its latest run of selected changes is undone."""
         changes = [one for one in self.changes if one.kind in ("add", "purge") and now.may_follow(one)]
