@@ -107,7 +107,6 @@ class Recorder:
             )
 
 
-@pytest.mark.everyday
 async def test_history_is_linearizable_while_one_node_at_a_time_is_killed(running, rng: random.Random) -> None:
     """Goal: strong mode is a linearizable register per file. Method: random clients, random SIGKILLs of single nodes,
     then a checker over the recorded history."""
