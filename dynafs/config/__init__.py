@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from dynafs.lazy import lazy_exports
 
 if TYPE_CHECKING:
-    from dynafs.config.addresses import is_loopback, joined, network_of, split_address
+    from dynafs.config.addresses import is_loopback, is_loopback_host, joined, network_of, split_address
     from dynafs.config.checks import SECRET_SIZE_BYTES_MIN, check_settings
     from dynafs.config.loading import load_settings
     from dynafs.config.sections import (
@@ -56,6 +56,7 @@ __all__ = [
     "WebsiteSettings",
     "check_settings",
     "is_loopback",
+    "is_loopback_host",
     "joined",
     "load_settings",
     "network_of",

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from dynafs.config import Settings, is_loopback, joined, split_address
+from dynafs.config import Settings, is_loopback_host, split_address
 from dynafs.config.interfaces import own_ip_towards
 from dynafs.config.obstacles import exposure_cure, reason_of
 from dynafs.config.path_checks import exists, is_dir, lexists
@@ -116,13 +116,13 @@ class Enrollment:
 
 def host_towards(token: JoinToken) -> str:
     """Return this machine's address on the route to a token's issuer, without sending anything. Raises JoinRefused."""
-    host, port = split_address(token.address)
+    host, _ = split_address(token.address)
     try:
         own = own_ip_towards(host)
     except OSError as error:
         raise unreachable(token, error) from None
     # The issuer is on this machine, whose own name may resolve to a loopback address here but not elsewhere.
-    return host if is_loopback(joined(own, port)) else own
+    return host if is_loopback_host(own) else own
 
 
 @contextmanager

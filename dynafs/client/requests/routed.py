@@ -24,7 +24,7 @@ from dynafs.client.requests.connection import Connection, Outgoing, Patience, bo
 from dynafs.client.requests.hedging import Hedging
 from dynafs.client.requests.placement import TABLE_SIZE_BYTES_MAX, Placement
 from dynafs.client.requests.routing import Address, Routing, base_url
-from dynafs.config import is_loopback, joined
+from dynafs.config import is_loopback_host
 from dynafs.core.files import FileName
 from dynafs.errors import AnswerUnexpected, DynafsError, Forbidden, ServerRefused, ServerUnreachable
 
@@ -249,4 +249,4 @@ def _may_be_sent(error: DynafsError) -> bool:
 
 def _is_near(url: str) -> bool:
     """Return whether the node at a URL is on this machine."""
-    return is_loopback(joined(URL(url).host or "", 1))
+    return is_loopback_host(URL(url).host or "")

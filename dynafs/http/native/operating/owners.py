@@ -11,7 +11,7 @@ from blake3 import blake3
 from dynafs.admin.survey.node_status import NodeReport
 from dynafs.api.headers import OWNERS
 from dynafs.api.operating.ring import OwnerNode, RingOwners
-from dynafs.config import is_loopback, joined
+from dynafs.config import is_loopback, is_loopback_host
 from dynafs.core.files import FileName
 from dynafs.core.ring import Ring, file_hash
 from dynafs.core.ring.names import is_address
@@ -70,7 +70,7 @@ class OwnerRoutes:
         reports = await self._reports()
         view = self._services.cluster.view
         ring = view.reading_ring
-        is_near = is_loopback(joined(call.request.general.remote or "unknown", 1))
+        is_near = is_loopback_host(call.request.general.remote or "")
         nodes = [self._node(member.node, view, reports, is_near=is_near) for member in ring.members]
         return json_response(
             RingOwners(
