@@ -54,6 +54,7 @@ frequency=24h allow_encryption=off extensions=.txt,.log,.csv,.json,.tar,.xml,.bi
 mime_types=text/*,application/json,application/xml,binary/octet-stream claim_name=policy expiration_workers=100
 format=namespace max_open_connections=2 speed=default alert_excess_versions=100 alert_excess_folders=50000 expiry=90
 quota=80 after=0 watermark_low=70 watermark_high=80 range=on maxuse=80 worm=off browser=on
+bitrotscan=off max_sleep=250ms max_io=100 rrs=EC:1 optimize=availability
 csp_policy=default-src'self''unsafe-eval''unsafe-inline';script-src'self'https://unpkg.com;connect-src'self'https://unpkg.com;
 """.split()  # noqa: SIM905
 

@@ -66,10 +66,11 @@ def allowed_by_serve(work, data):
         server.stop()
 
 
-def test_default_settings_are_not_reported(tmp_path):
-    with minio_on(minio_program(), tmp_path, str(tmp_path / "drive")):
+@pytest.mark.parametrize("drives", ["drive", "drive{1...4}"])
+def test_default_settings_are_not_reported(tmp_path, drives):
+    with minio_on(minio_program(), tmp_path, str(tmp_path / drives)):
         pass
-    report = run("minio", "import", tmp_path / "drive", "--dry-run")
+    report = run("minio", "import", tmp_path / drives, "--dry-run")
     assert "MinIO's setting" not in report
     assert ".minio.sys/config" not in report
 
