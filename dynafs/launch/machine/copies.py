@@ -45,7 +45,8 @@ def check_kept(asked: int, n: int) -> list[str]:
     """Return the warnings about --copies for a cluster that keeps n. Raises ConfigError if it would be less safe than
     asked. A smaller number must still start: a service keeps its options after the copies were raised."""
     if asked > n:
-        advice = f"start without it, then run `dynafs ring stage copies {asked}` and `dynafs ring commit`"
+        commands = f"`dynafs ring stage copies {asked}` and `dynafs ring commit`"
+        advice = f"start without it, and once the cluster has {asked} disks, run {commands}"
         raise ConfigError([f"--copies is {asked}, but the cluster exists and keeps {n}; {advice}"])
     return [f"--copies {asked} applies only to a new cluster; this one keeps {n}"] if 0 < asked < n else []
 

@@ -75,7 +75,15 @@ def test_prepared_store_needs_only_what_is_new(tmp_path):
 
 def test_free_space_of_several_disks_is_shown_whole(tmp_path):
     with disks_at([tmp_path / "d0", tmp_path / "d1"]):
-        assert re.search(r"for 2 replicas, and (1\.9|2\.0) GiB are free\n", dry_run(written(tmp_path, 2).drives)[1])
+        _, text = dry_run(written(tmp_path, 2).drives)
+    assert re.search(r"for 2 replicas, and (1\.9|2\.0) GiB are free\n", text)
+    assert "count as" not in text
+
+
+def test_drives_on_one_disk_get_one_replica_and_a_reason(tmp_path):
+    _, text = dry_run(written(tmp_path, 4).drives)
+    assert "the 4 drives count as 1 disk, because they share a device or a file system" in text
+    assert "for 1 replica" in text
 
 
 def test_prepared_store_without_room_goes_on_elsewhere(tmp_path):

@@ -15,6 +15,7 @@ from dynafs.cli.output import complain, message_of
 from dynafs.cli.terminal import out
 from dynafs.config.loading import draft_settings
 from dynafs.errors import ConfigError, DynafsError
+from dynafs.errors.counts import counted
 from dynafs.from_minio.importing.changes import ChangeCheck
 from dynafs.from_minio.importing.forecast import Forecast, changes_on_both_sides, forecast_of
 from dynafs.from_minio.importing.refusals import (
@@ -205,6 +206,9 @@ class DryRun:
         out.say(f"the volume has {survey.summary}")
 
     def _check_room(self, room: Room, size_bytes: int, version_count: int, freed_bytes: int = 0) -> None:
+        if (disks := self._volume.disk_count) < len(room.stores):
+            reason = "because they share a device or a file system; each replica needs a disk of its own"
+            out.say(f"the {len(room.stores)} drives count as {counted(disks, 'disk')}, {reason}")
         out.say(room.describe(size_bytes, version_count))
         room.check(size_bytes - min(freed_bytes, size_bytes), version_count)
         if room._replace(spared=self._volume.drives).missing_bytes(size_bytes - freed_bytes, version_count):
