@@ -7,23 +7,27 @@ from tests.support.durations import SHARED, recorded
 
 #: Seconds of one core, for the whole of each tier. On two cores, the everyday run has 3 minutes and CI has 45, less
 #: what it takes to install, to check types and to collect the tests.
-EVERYDAY_BUDGET_S, CI_BUDGET_S = 240.0, 4700.0
+EVERYDAY_BUDGET_S, CI_BUDGET_S = 240.0, 3650.0
 #: Of each property.
 EXAMPLES, EVERYDAY_EXAMPLES = 100, 25
 #: What a test without a record counts as. It is below LONG_S, so that new tests always run.
 UNRECORDED_S = 1.0
 #: --skip-long leaves out the tests that are recorded with this much, a tenth of them with most of the time.
 LONG_S = 1.5
-#: It keeps those of compatibility with earlier releases, and of losses in crashes, accidents and imports.
+#: It keeps the tests whose ids begin like these: the data of every release, the rolling upgrade from the last one, and
+#: the main tests of losses in crashes, accidents and imports.
 NEVER_LONG = (
-    "tests/suites/upgrade/",
     "tests/suites/compatibility/",
+    "tests/suites/upgrade/test_data_of_",
+    "tests/suites/upgrade/test_mixed_cluster.py",
+    "tests/suites/upgrade/test_restart_checks.py::test_command_of_1_2_rolls",
+    "tests/suites/upgrade/test_trash_upgrade.py",
     "tests/suites/cluster/test_kills.py",
-    "tests/suites/minio_import/test_drawn_histories.py",
     "tests/suites/minio_import/test_last_copy.py",
-    "tests/suites/minio_import/test_only_copy.py",
-    "tests/suites/minio_import/test_real_volumes.py",
-    "tests/suites/repository/test_accidents.py",
+    "tests/suites/minio_import/test_only_copy.py::test_accident_to_the_volume_deletes_nothing[served",
+    "tests/suites/minio_import/test_real_volumes.py::test_killed_import",
+    "tests/suites/minio_import/test_real_volumes.py::test_swap_there_and_back",
+    "tests/suites/repository/test_accidents.py::test_undone_slips",
 )
 
 
@@ -34,8 +38,7 @@ def duration_s(key):
 
 
 def is_long(key):
-    module, _ = key
-    return duration_s(key) >= LONG_S and not module.startswith(NEVER_LONG)
+    return duration_s(key) >= LONG_S and not "::".join(key).startswith(NEVER_LONG)
 
 
 def total_s(keys):

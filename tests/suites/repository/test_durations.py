@@ -41,10 +41,15 @@ def test_everyday_run_has_the_marked_tests_and_imports_no_other_module(tmp_path)
 
 
 def test_skipping_long_tests_keeps_new_ones_and_those_of_upgrades(monkeypatch):
-    records = {"tests/a/test_a.py": {"long": 60, "short": 1}, "tests/suites/upgrade/test_b.py": {"long": 60}}
+    records = {"tests/a/test_a.py": {"long": 60, "short": 1}, "tests/suites/upgrade/test_data_of_2.py": {"long": 60}}
     monkeypatch.setattr(tiers, "recorded", lambda: records)
     keys = [*tiers.recorded_keys(), ("tests/a/test_a.py", "new")]
     assert list(filter(tiers.is_long, keys)) == [("tests/a/test_a.py", "long")]
+
+
+def test_each_long_test_that_is_kept_exists():
+    ids = ["::".join(key) for key in tiers.recorded_keys()]
+    assert [kept for kept in tiers.NEVER_LONG if not any(one.startswith(kept) for one in ids)] == []
 
 
 def test_shards_hold_every_test_once_and_take_equally_long():
