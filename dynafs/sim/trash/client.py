@@ -233,7 +233,7 @@ class TrashClient:
             self._compare("trash-revival", path, look.value, file.current(self._since(look.called_s)), "now")
         if file.is_ordered:
             look.rank_ms = -math.inf, math.inf
-            file.changes.append(look)
+            file.add_look(look, self._since(look.called_s))
         return version
 
     def _since(self, called_s: float, at_ms: float = math.inf) -> Instant:

@@ -147,6 +147,13 @@ class FileModel:
             lambda one: self.precedes(one, change), lambda one: one is not change and not self.precedes(change, one)
         )
 
+    def add_look(self, look: Change, during_look: Instant) -> None:
+        """Note a read. It tells the date of the write that it has seen, which the response to a restore does not."""
+        seen = [one for one in self.current(during_look) if one.value in (look.value, ANY)]
+        if len(seen) == 1 and seen[0].is_certain:
+            seen[0].latest_ms = min(seen[0].latest_ms, look.latest_ms)
+        self.changes.append(look)
+
     def outlasting(self, at_ms: float) -> Iterator[Change]:
         """Yield the writes whose own dates include a date, although a later write has an earlier one.
 
