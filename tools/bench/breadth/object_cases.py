@@ -230,7 +230,8 @@ def _acl_put(s3: S3, name: str) -> Steps:
     yield
     s3.put_object_acl(**place(name), ACL="private")
     yield
-    s3.send("GET", f"{s3.url}/{BUCKET}/{name}", 403)
+    # MinIO drops the connection after this refusal without saying so, which would fail the next request on it.
+    s3.send("GET", f"{s3.url}/{BUCKET}/{name}", 403, headers={"Connection": "close"})
 
 
 CORE = {
