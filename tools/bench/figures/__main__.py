@@ -1,6 +1,6 @@
 """Run the benchmarks of the manual, and write its benchmarks.csv and the README's chart.
 
-    tools/dev bench figures                    everything; over an hour on two cores
+    tools/dev bench figures                    everything; one to three hours on two cores
     tools/dev bench figures --against REV      also pair `deployed`, `mixed` and `breadth` with a commit; not published
     tools/dev bench figures one-node crowds    measure these again, and keep the others
 
