@@ -1,6 +1,7 @@
 """Clients that open a connection and go no further."""
 
 import asyncio
+import socket
 import ssl
 from contextlib import suppress
 
@@ -14,6 +15,8 @@ async def open_from(address: str, port: int, data: bytes, limit: int = MIB):
     reader, writer = await asyncio.open_connection(
         "127.0.0.1", port, local_addr=(address, 0), limit=limit, ssl=TLS.context
     )
+    # Otherwise the kernel may grow this buffer to 32 MiB, and receive a whole response that the client never reads.
+    writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 << 10)
     writer.write(data)
     await writer.drain()
     return reader, writer
