@@ -144,6 +144,7 @@ async def test_a_cluster_with_one_copy_keeps_it(box, mounts, first, options):
     await box.stop()
     code, text = await box.run("serve", *data_options(disks), "--copies=2")
     assert (code, "exists and keeps 1" in text) == (2, True), text
+    assert "once the cluster has 2 disks, run `dynafs ring stage copies 2`" in text
     await box.start(disks)
     assert ((await box.settled(2)).n, box.events("machine.founded")) == (1, [])
 
