@@ -60,18 +60,17 @@ def trash(
         fail("--bucket-id: give an id from `dynafs ls --deleted`", EXIT_USAGE)
     if bucket and bucket_id is None:
         connection.talk(lambda client: mention_deleted(client, bucket))
-    its_id = bucket_id or ""
     if empty:
-        _empty(connection, bucket, its_id, path, is_dry_run=dry_run, asks=not yes)
+        _empty(connection, bucket, bucket_id, path, is_dry_run=dry_run, asks=not yes)
     elif keep is not None:
-        _keep(connection, bucket, its_id, keep, is_dry_run=dry_run, asks=not yes)
+        _keep(connection, bucket, bucket_id, keep, is_dry_run=dry_run, asks=not yes)
     elif bucket:
-        connection.report(lambda client: client.trash(bucket, bucket_id=its_id), _print_trash)
+        connection.report(lambda client: client.trash(bucket, bucket_id=bucket_id), _print_trash)
     else:
         connection.report(lambda client: client.trashes(), _print_all)
 
 
-def _keep(connection: Connection, bucket: str, its_id: str, text: str, *, is_dry_run: bool, asks: bool) -> None:
+def _keep(connection: Connection, bucket: str, its_id: str | None, text: str, *, is_dry_run: bool, asks: bool) -> None:
     with usage_errors():
         keep_s = parse_keep_s(text, "--keep")
     found = connection.talk(lambda client: client.trash(bucket, bucket_id=its_id))
@@ -95,7 +94,7 @@ def _keep(connection: Connection, bucket: str, its_id: str, text: str, *, is_dry
     )
 
 
-def _empty(connection: Connection, bucket: str, its_id: str, path: str, *, is_dry_run: bool, asks: bool) -> None:
+def _empty(connection: Connection, bucket: str, its_id: str | None, path: str, *, is_dry_run: bool, asks: bool) -> None:
     if asks and not is_dry_run:
         found = connection.talk(lambda client: client.empty_trash(bucket, path, dry_run=True, bucket_id=its_id))
         confirm(shown(f"Permanently erase {_amount(found)}?"))

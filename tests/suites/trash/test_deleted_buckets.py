@@ -166,6 +166,17 @@ async def test_buckets_of_one_name_are_told_apart_and_wrong_requests_make_none(o
     assert await code_of(operator.restore(bucket, deleted_only=True, to=f"{bucket}.new")) == "request_invalid"
 
 
+async def test_an_empty_id_does_not_mean_the_bucket_that_has_the_name(operator, own_bucket):
+    """A script whose variable is unset must not erase the trash of another bucket."""
+    bucket = own_bucket
+    await filled(operator, bucket, {"first": b"first"})
+    await operator.delete(bucket, "first")
+    assert await code_of(operator.empty_trash(bucket, bucket_id="")) == "request_invalid"
+    assert await code_of(operator.set_trash(bucket, 0, bucket_id="")) == "request_invalid"
+    assert await code_of(operator.trash(bucket, bucket_id="")) == "request_invalid"
+    assert await paths(operator.list(bucket, deleted=True)) == ["first"]
+
+
 @pytest.mark.parametrize("is_renamed", [False, True])
 async def test_it_comes_back_private_with_what_restricts_it(server, operator, new_key, session, own_bucket, is_renamed):
     bucket = own_bucket
