@@ -5,7 +5,7 @@ from aiohttp import ClientSession
 
 from dynafs.core.access import Right
 from dynafs.errors import RequestInvalid
-from dynafs.http.native.queries import ListingQuery, RateQuery
+from dynafs.http.native.queries import ListingQuery, LostQuery, RateQuery, TrashQuery
 from dynafs.http.native.route_table import ROUTES
 from dynafs.http.routing.parameters import QueryParser
 from dynafs.http.routing.path_tree import PathTree
@@ -123,6 +123,23 @@ def test_bad_query_names_the_parameter_and_the_fix(query: str, field: str, fix: 
     """Limits that depend on settings are those of the node."""
     with pytest.raises(RequestInvalid, match=fix) as caught:
         QueryParser(ListingQuery, LIMITS).parse(query)
+    assert caught.value.evidence["field"] == field
+
+
+@pytest.mark.parametrize(
+    ("kind", "field", "good", "bad"),
+    [
+        (TrashQuery, "bucket_id", "0123456789ab", ""),
+        (TrashQuery, "bucket_id", "0123456789ab", "photos"),
+        (LostQuery, "after", "a" * 4096, "a" * 4097),
+    ],
+    ids=["empty", "pattern", "length"],
+)
+def test_text_must_fit_the_schema_of_its_parameter(kind, field, good, bad):
+    parser = QueryParser(kind, LIMITS)
+    assert getattr(parser.parse(f"{field}={good}"), field) == good
+    with pytest.raises(RequestInvalid) as caught:
+        parser.parse(f"{field}={bad}")
     assert caught.value.evidence["field"] == field
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Hashable, Mapping
 from difflib import get_close_matches
 from functools import cache, partial
-from typing import Any, cast
+from typing import Annotated, Any, cast
 from urllib.parse import parse_qsl, unquote_to_bytes
 
 import msgspec
@@ -45,7 +45,8 @@ class NoQuery(msgspec.Struct, frozen=True):
 class QueryParser[Q]:
     """Parses queries into a struct: each field is a query parameter.
 
-    Fields are whole numbers with `ge` and `le`, literals, booleans (true, false) or text, and may be optional.
+    Fields are whole numbers with `ge` and `le`, literals, booleans (true, false) or text, which may have a pattern
+    and limits of its length. Each may be optional.
     """
 
     def __init__(self, kind: type[Q], limits: Mapping[str, int], *, is_read: bool = False) -> None:
@@ -125,15 +126,25 @@ def _value_parser(field: inspect.Field, limits: Mapping[str, int]) -> Callable[[
             return partial(_choice, field.name, {str(value): value for value in values})
         case inspect.BoolType():
             return partial(_choice, field.name, {"true": True, "false": False})
+        case inspect.StrType(min_length=None, max_length=None, pattern=None):
+            return str
         case _:
             assert isinstance(kind, inspect.StrType)
-            return str
+            rules = msgspec.Meta(min_length=kind.min_length, max_length=kind.max_length, pattern=kind.pattern)
+            return partial(_checked_text, field.name, Annotated[str, rules])
 
 
 def _whole_number(name: str, low: int, high: int, text: str) -> int:
     if not (text.isascii() and text.isdigit() and len(text) <= NUMBER_LENGTH_MAX and low <= int(text) <= high):
         raise RequestInvalid(name, f"use a whole number from {low} to {high}")
     return int(text)
+
+
+def _checked_text(name: str, kind: Any, text: str) -> object:
+    try:
+        return msgspec.convert(text, kind)
+    except msgspec.ValidationError as error:
+        raise RequestInvalid(name, str(error)) from None
 
 
 def _choice(name: str, values: Mapping[str, object], text: str) -> object:

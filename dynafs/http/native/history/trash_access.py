@@ -15,7 +15,7 @@ from dynafs.core.files import FileName, Version
 from dynafs.core.files.history.ids import NULL_ID
 from dynafs.core.files.tags import tags_of
 from dynafs.core.files.trash.provenance import Provenance
-from dynafs.errors import Forbidden, RequestInvalid
+from dynafs.errors import Forbidden
 from dynafs.http.access.conditions import AUTH_TYPE, encryption_facts
 from dynafs.http.access.permissions import Access
 from dynafs.http.native.permissions import as_listed, without_metadata
@@ -29,8 +29,6 @@ async def reached_deleted(
     access: Access, bucket: str, at_ms: int = 0, bucket_id: str | None = None
 ) -> DeletedBucket | None:
     """Return the deleted bucket that a request means; see `DeletedBuckets.find`. To others there are none."""
-    if bucket_id == "":
-        raise RequestInvalid("bucket_id", "give the id of a deleted bucket, or leave it out")
     if bucket_id is not None:
         await access.require(Action.OPERATE)
     if _is_link(access) or not await access.allows(Action.OPERATE, ""):
