@@ -14,7 +14,7 @@ from dynafs.cli.history.options import unavailable_lines
 from dynafs.cli.options import NullOption
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, human_size, usage_errors
 from dynafs.cli.targets import path_argument
-from dynafs.cli.terminal import err, out, print_json, print_null
+from dynafs.cli.terminal import err, out, print_json, print_null, shell_line
 from dynafs.client.files import FileClient
 from dynafs.core.files.criteria import Sort
 
@@ -31,6 +31,7 @@ class _Results:
         self._update: Callable[[str], None] | None = None
         self._spinner = ExitStack()
         self.searched = 0
+        self.is_empty = True
 
     def note(self, page: FoundPage) -> None:
         """Take in a page before its objects."""
@@ -41,6 +42,7 @@ class _Results:
             self._update(f"searching: about {self.searched:,} objects so far")
 
     def _add(self, file: FoundFile) -> None:
+        self.is_empty = False
         if self._kept is not None:
             self._kept.append(file)
             return
@@ -123,6 +125,15 @@ def find(
     connection.talk(work)
     if not results.searched:
         refuse_pattern(target or "", is_of_deleted=deleted)
+    if name and results.is_empty and not (null or connection.as_json):
+        _mention_folders(name.removesuffix("/"))
+
+
+def _mention_folders(name: str) -> None:
+    """Explain an empty result to someone who has searched for a folder, and would take it for gone."""
+    if name and "/" not in name:
+        option = shell_line(["--name", f"**/{name}/**"])
+        err.warn(f"no object matches; for those in a folder of this name, use {option}", word="note")
 
 
 def _pairs(option: str, texts: list[str] | None) -> dict[str, str | None]:

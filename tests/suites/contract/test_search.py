@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import shlex
 
 import pytest
 import pytest_asyncio
@@ -202,7 +203,7 @@ async def test_the_command(deployment, bucket, steps):
     assert await run("find", f"{bucket}/a/", "--tag", "kind=txt", "-0") == (0, f"{bucket}/a/b/3 \n.txt\0", "")
     _, out, _ = await run("find", bucket, "--metadata", "owner=t", "--json")
     assert [(one["bucket"], one["path"], one["size_bytes"]) for one in json.loads(out)] == [(bucket, "top.pdf", 5)]
-    assert await run("find", bucket, "--name", "none") == (0, "", "")
+    assert await run("find", bucket, "--name", "none", "-0") == (0, "", "")
     assert [(await run("find", target))[0] for target in ("missing", "")] == [1, 2]
     for wrong in (
         ("--name", ""),
@@ -213,6 +214,19 @@ async def test_the_command(deployment, bucket, steps):
         ("-0", "--json"),
     ):
         assert (await run("find", bucket, *wrong))[:2] == (2, ""), wrong
+
+
+async def test_the_name_of_a_folder_leads_to_a_search_that_finds_its_objects(deployment, bucket):
+    async def run(*words):
+        return await dynafs("find", bucket, *words, "--token", deployment.admin.token, url=deployment.url)
+
+    for name, count in ("a", 3), ("[ab]/", 3), ("b", 2):
+        code, out, err = await run("--name", name)
+        assert (code, out) == (0, "")
+        code, out, err = await run(*shlex.split(err)[-2:])
+        assert (code, len(out.splitlines()), err) == (0, count, "")
+    assert (await run("--name", "top.pdf"))[2] == ""
+    assert await run("--name", "**/none/**") == (0, "", "")
 
 
 async def test_a_pattern_in_place_of_a_prefix_leads_to_a_search_that_works(deployment, bucket):
