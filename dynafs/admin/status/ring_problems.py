@@ -189,7 +189,8 @@ def _absences(survey: Survey, *, has_quorum: bool, stops_buckets: bool) -> Itera
         for directory, names in by_directory.items():
             if directory.problem:
                 cause = f"{'has failed' if directory.has_failed else 'cannot be used'}: {directory.problem}"
-                yield absence(f"the disk {directory.path} of {machine}", names, _remedy(machine, directory), cause)
+                action = f"on {machine}, {_remedy(directory, view.ring.n)}"
+                yield absence(f"the disk {directory.path} of {machine}", names, action, cause)
         for node in [one for one in nodes if one in left]:
             if node in survey.starting.get(machine, ()):
                 yield absence(node, [node], f"wait for {machine}", "is opening its disk")
@@ -221,11 +222,17 @@ def _out_in_words(view: RingView, nodes: Sequence[str]) -> list[str]:
     return ["it is out"] if view.out.issuperset(nodes) else []
 
 
-def _remedy(machine: str, directory: Directory) -> str:
+def _remedy(directory: Directory, n: int) -> str:
     if directory.cure:
-        return f"on {machine}, {directory.cure}"
+        return directory.cure
     command = f"`dynafs machine init-disk {shlex.quote(directory.path)}`"
-    return f"on {machine}, mount the disk of {directory.path} again; if it is broken, replace it and run {command}"
+    remedy = f"mount the disk of {directory.path} again; if it is broken, replace it and run {command}"
+    if n > 1:
+        return remedy
+    return (
+        f"{remedy}, which gives up its objects, because it had their only replica; "
+        "a store imported from MinIO can instead start afresh from MinIO's files: see `dynafs minio set-aside --help`"
+    )
 
 
 def _drained(view: RingView, answering: Mapping[str, NodeReport]) -> Iterator[Problem]:

@@ -105,6 +105,21 @@ async def test_two_disks_keep_two_copies_and_lose_no_file_with_one(box, mounts):
     await until(lambda: is_readable(box), 180)
 
 
+@pytest.mark.parametrize("copies", [1, 2])
+async def test_advice_for_a_broken_disk_says_whether_it_gives_up_objects(box, mounts, copies):
+    a, b = mounts.disk("a"), mounts.disk("b")
+    await box.start([a, b], f"--copies={copies}")
+    mounts.unmount(b)
+
+    async def advice():
+        text = " ".join((await box.run("status"))[1].partition("Next:")[2].split())
+        return text if "init-disk" in text else ""
+
+    await until(advice)
+    text = await advice()
+    assert ("only replica" in text, "dynafs minio set-aside" in text) == (copies == 1, copies == 1), text
+
+
 async def test_a_script_may_still_raise_the_copies_of_a_new_machine(box, mounts):
     await box.start([mounts.disk(name) for name in "abcd"], event="node.started")
     for count in (3, 2):
