@@ -26,8 +26,8 @@ mc mirror --quiet store/app copy > /dev/null; cd copy; sha256sum *
 """
 #: It uploads without a pause, and prints each name that MinIO has acknowledged.
 _UPLOADER = """
-import itertools, os, signal, sys, botocore.session
-signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+import itertools, os, signal, botocore.session
+signal.signal(signal.SIGTERM, lambda *_: os._exit(0))  # a callback of awscrt would swallow SystemExit
 key = {"aws_access_key_id": os.environ["MINIO_ROOT_USER"], "aws_secret_access_key": os.environ["MINIO_ROOT_PASSWORD"]}
 s3 = botocore.session.Session().create_client("s3", "us-east-1", endpoint_url="http://old:9000", **key)
 for number in itertools.count():
