@@ -47,7 +47,8 @@ def run(shell: list[str], script: str, folder: Path, **variables: object) -> str
 
 def follow(script: str, home: Path, *programs: str) -> str:
     """Run the script in a network of its own, where the ports of the page are free. Its nodes end with it."""
-    found = [shutil.which(name) for name in ("ip", "curl", *programs)]
+    # The programs come first on the PATH, because the folder of curl may hold older releases of them.
+    found = [shutil.which(name) for name in (*programs, "ip", "curl")]
     if not all(found) or subprocess.run([*ISOLATED, "true"], check=False).returncode:
         pytest.skip(f"needs {', '.join(('ip', 'curl', *programs))} and network namespaces")
     script = re.sub(r"^(?=dynafs serve [^&\n]*$)", "in_new_terminal ", script, flags=re.MULTILINE)
