@@ -18,9 +18,9 @@ from pathlib import Path
 
 assert __name__ == "tests.support.ports", "import it as tests.support.ports: a second copy would hand out ports again"
 
-#: Below the range that the kernel uses for outgoing connections, and above 13333, on which a MinIO without its console
-#: refuses to start.
-PORTS = range(13_400, 32_700)
+#: Below the ranges from which `dynafs minio import` and the kernel choose without a claim, and above 13333, on which a
+#: MinIO without its console refuses to start.
+PORTS = range(13_400, 32_000)
 CLAIMS_MAX = 1500
 CLAIMS = Path(tempfile.gettempdir()) / f"dynafs-test-ports-{os.getuid()}"
 
