@@ -109,6 +109,7 @@ async def test_two_disks_keep_two_copies_and_lose_no_file_with_one(box, mounts):
 async def test_advice_for_a_broken_disk_says_whether_it_gives_up_objects(box, mounts, copies):
     a, b = mounts.disk("a"), mounts.disk("b")
     await box.start([a, b], f"--copies={copies}")
+    await box.settled(2)
     mounts.unmount(b)
 
     async def advice():
