@@ -78,12 +78,12 @@ class Nodes:
         headers |= {"Host": urlsplit(url).netloc, "Content-Length": str(len(body))}
         return "\r\n".join([f"{method} {target} HTTP/1.1", *map(": ".join, headers.items()), "", ""]).encode() + body
 
-    async def start_proxy(self, name, folder):
+    async def start_proxy(self, name, folder, edit=str):
         """Return the S3 port of a recipe that leads to n1."""
         own = [free_port(), free_port()]
         s3_port, port = (urlsplit(url("n1")).port for url in (self.cluster.s3_url, self.cluster.url))
         text = printed(name, [own[0], *[s3_port] * 3], [own[1], *[port] * 3])
-        await self.stack.enter_async_context(running(name, text, folder / name, own))
+        await self.stack.enter_async_context(running(name, edit(text), folder / name, own))
         return own[0]
 
     async def writes_in_one_round(self):
@@ -571,7 +571,11 @@ async def test_writes_that_queue_at_one_node_keep_their_order(nodes):
 
 
 async def test_writes_after_a_pause_take_one_round(nodes, tmp_path):
-    urls = [f"http://127.0.0.1:{await nodes.start_proxy(name, tmp_path)}" for name in PROXIES if not TLS.context]
+    # Caddy's three health checks of one address race, which leaves spare connections in its pool. A node dates the
+    # first request on a proxy's connection by its opening, so a write on a spare one would take two rounds.
+    without_checks = partial(re.sub, r"(?m)^\thealth_(uri|interval) .*\n", "")
+    ports = [await nodes.start_proxy(name, tmp_path, without_checks) for name in PROXIES if not TLS.context]
+    urls = [f"http://127.0.0.1:{port}" for port in ports]
     session = boto3.Session(nodes.credentials.access_key, nodes.credentials.secret_key, region_name="us-east-1")
     clients = [session.client("s3", endpoint_url=url) for url in (nodes.cluster.s3_url("n1"), *urls)]
     ours = await nodes.stack.enter_async_context(DynafsClient(nodes.cluster.url("n1"), is_ring_aware=False))
